@@ -92,10 +92,10 @@ def measure(command: list[str], source: Input) -> Result:
 
 
 @contextmanager
-def broker(binary: str) -> Iterator[str]:
+def broker(binary: str, *flags: str) -> Iterator[str]:
     """Starts an empty broker and yields its address."""
     with tempfile.TemporaryDirectory() as directory, Path(directory, "log").open("w") as log:
-        command = [binary, "serve", "--listen", "127.0.0.1:0", "--data", f"{directory}/data"]
+        command = [binary, "serve", "--listen", "127.0.0.1:0", "--data", f"{directory}/data", *flags]
         with subprocess.Popen(command, stdout=log, stderr=log) as process:
             try:
                 deadline = time.monotonic() + TIMEOUT_S

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
-"""Measures the CPU time of searching and counting nested JSON events, against a temporary broker on loopback.
+"""Measures searching, counting, masking and comparing nested JSON events, against a temporary broker on loopback.
 
-The peers are DuckDB with one thread on a file of the same values, and jq. Needs jq, the Python package duckdb, and 2 GB in TMPDIR.
+The peers are DuckDB with one thread on a file of the same values, and jq. Needs jq, the Python package duckdb, and 7 GB in TMPDIR.
 """
 
 import argparse
 import json
+import os
 import random
 import resource
+import socket
 import statistics
 import subprocess
 import tempfile
@@ -30,7 +32,7 @@ CONDITIONS = [
     ("array", "any(.value.items[]; .price > 99.9)", "list_max(list_transform(items, lambda item: item.price)) > 99.9"),
 ]
 
-# The CPU seconds of a run, and the number of its results.
+# The seconds of a run, and the number of its results.
 Run = tuple[float, int]
 
 
@@ -51,6 +53,25 @@ def event(number: int, generator: random.Random) -> dict[str, object]:
     }
 
 
+def avro_type(example: object, name: str) -> object:
+    if isinstance(example, dict):
+        return {"type": "record", "name": name, "fields": [{"name": key, "type": avro_type(it, key)} for key, it in example.items()]}
+    if isinstance(example, list):
+        return {"type": "array", "items": avro_type(example[0], name)}
+    return {str: "string", int: "long", float: "double"}[type(example)]
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        return f"127.0.0.1:{server.getsockname()[1]}"
+
+
+def wall(work: Callable[[], object]) -> Run:
+    started = time.monotonic()
+    work()
+    return time.monotonic() - started, 0
+
+
 def children_cpu_seconds() -> float:
     usage = resource.getrusage(resource.RUSAGE_CHILDREN)
     return usage.ru_utime + usage.ru_stime
@@ -62,8 +83,8 @@ def run(*command: str) -> Run:
     return children_cpu_seconds() - before, output.count(b"\n")
 
 
-def run_sql(sql: str) -> Run:
-    with duckdb.connect(config={"threads": 1, "autoinstall_known_extensions": False}) as connection:
+def run_sql(sql: str, threads: int = 1) -> Run:
+    with duckdb.connect(config={"threads": threads, "autoinstall_known_extensions": False}) as connection:
         before = time.process_time()
         rows = connection.execute(sql).fetchall()
         return time.process_time() - before, len(rows)
@@ -74,7 +95,7 @@ def compare(rounds: int, label: str, ours: Callable[[], Run], peer: Callable[[],
     if len({results for turn in turns for _, results in turn}) != 1:
         raise SystemExit(f"{label}: the numbers of results differ: {turns}")
     our_seconds, peer_seconds = (statistics.median(seconds for seconds, _ in runs) for runs in zip(*turns, strict=True))
-    print(f"{label:<12} klog {our_seconds:6.2f} CPU s, peer {peer_seconds:6.2f}, ratio {peer_seconds / our_seconds:5.1f}", flush=True)
+    print(f"{label:<12} klog {our_seconds:6.2f} s, peer {peer_seconds:6.2f}, ratio {peer_seconds / our_seconds:5.1f}", flush=True)
 
 
 def main() -> None:
@@ -85,7 +106,8 @@ def main() -> None:
     args = parser.parse_args()
     row = partial(compare, args.rounds)
 
-    with tempfile.TemporaryDirectory() as directory, broker(args.binary) as address:
+    registry = free_address()
+    with tempfile.TemporaryDirectory() as directory, broker(args.binary, "--registry-listen", registry) as address:
         path = Path(directory) / "events.jsonl"
         generator = random.Random(1)
         events = (event(number, generator) for number in range(args.count // REPEATS))
@@ -105,6 +127,29 @@ def main() -> None:
         # jq is so slow that this row reads the file once.
         mask = partial(klog, "consume", "events", "-c", str(args.count // REPEATS), "--jq", ".value | del(.user.email)")
         row("del", mask, partial(run, "jq", "-c", "del(.user.email)", str(path)))
+
+        def copy() -> Run:
+            timed = wall(partial(klog, "topic", "copy", "events", "masked", "--map", '.value.user.email |= hmac("secret")'))
+            klog("topic", "delete", "masked", "-y")
+            return timed
+
+        masked = f"SELECT * REPLACE (struct_update(user, email := sha256(user.email)) AS user) FROM {table}"
+        export = partial(run_sql, f"COPY ({masked}) TO '{directory}/masked.jsonl'", os.cpu_count() or 1)
+        row("mask (wall)", copy, partial(wall, export))
+
+        # The peer of these rows is klog itself: on JSON, or on the stored bytes.
+        schema = Path(directory) / "event.avsc"
+        schema.write_text(json.dumps(avro_type(event(0, generator), "Event")))
+        with_registry = f"--registry=http://{registry}"
+        for _ in range(REPEATS):
+            klog("produce", "avro", "-l", str(path), "--value-schema", str(schema), with_registry)
+        search = partial(klog, "consume", "-e", "--where", ".value.total > 999", "-f", "%o\\n", with_registry)
+        row("Avro range", partial(search, "avro"), partial(search, "events"))
+        count = partial(klog, "topic", "count", "--by", ".value.user.address.city", with_registry)
+        row("Avro groups", partial(count, "avro"), partial(count, "events"))
+        klog("topic", "copy", "avro", "avro-copy")
+        diff = partial(klog, "topic", "diff", "avro", "avro-copy")
+        row("Avro diff", partial(diff, with_registry), partial(diff, "--raw"))
 
 
 if __name__ == "__main__":

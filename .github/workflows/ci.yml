@@ -21,6 +21,7 @@ jobs:
         with:
           go-version-file: tests/clients/go/go.mod
           cache: false
+      - uses: mamba-org/setup-micromamba@v2
       - name: Install Rust
         run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
       # The script installs system packages, and the tests create namespaces.

@@ -590,8 +590,7 @@ pub mod records {
 
     pub mod jq {
         pub use crate::records::jq::{
-            Declares, Edit, EditedRecord, FieldCheck, JqError, JqErrorKind, JqFilter, JqInput,
-            JqResult, JqValue, UnknownField, interrupt_long_evaluations,
+            JqError, JqErrorKind, JqFilter, JqInput, JqResult, JqValue, interrupt_long_evaluations,
         };
     }
 
@@ -663,7 +662,7 @@ pub mod registry {
 
 #[cfg(feature = "registry")]
 pub mod schema {
-    pub use crate::schema::{AnomalyKind, Scalars, Schema, SchemaType};
+    pub use crate::schema::{AnomalyKind, DecodeOptions, Fields, Scalars, Schema, SchemaType};
     #[cfg(feature = "cli")]
     pub use crate::schema::{GenerateOptions, Generator};
 }

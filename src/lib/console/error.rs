@@ -149,7 +149,8 @@ impl From<ScanError> for PageError {
             ScanError::Internal(message) => return PageError::internal(message),
             ScanError::Record(error) => error,
         };
-        let hint = match error.kind {
+        let hint = match &error.kind {
+            PipelineErrorKind::UnknownField { hint } => hint,
             PipelineErrorKind::Expression { is_catchable: true, .. } => {
                 "to skip such records, use try (EXPR)"
             }
@@ -165,13 +166,13 @@ impl From<ScanError> for PageError {
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::Interrupted
             | PipelineErrorKind::KeyHasSchema
-            | PipelineErrorKind::UnknownField { .. }
+            | PipelineErrorKind::Unmasked
             | PipelineErrorKind::Unmappable => "to use the stored bytes, select the Raw format",
         };
         if is_retriable {
-            PageError::unavailable("Cannot reach the schema registry", error).with_line(hint)
+            PageError::unavailable("Cannot reach the schema registry", &error).with_line(hint)
         } else {
-            PageError::invalid(error).with_line(hint)
+            PageError::invalid(&error).with_line(hint)
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Gives JSON values that mean the same one spelling, so that their bytes can be compared.
 
-use super::decimal::Decimal;
 use super::json;
+use crate::schema::Decimal;
 
 /// Appends `value` with sorted members, and without whitespace, needless escapes or trailing zeros.
 /// Invalid JSON is appended unchanged.
@@ -21,7 +21,7 @@ pub fn write_number(out: &mut Vec<u8>, number: &[u8]) {
     if !has_exponent && !has_trailing_zero && number != b"-0" {
         return out.extend_from_slice(number);
     }
-    match str::from_utf8(number).ok().and_then(Decimal::parse) {
+    match str::from_utf8(number).ok().and_then(Decimal::parse_plain) {
         Some(decimal) => out.extend_from_slice(decimal.to_shortest().as_bytes()),
         None => out.extend_from_slice(number),
     }

@@ -25,30 +25,30 @@ enum Field {
 }
 
 /// The hint for a syntax error.
-const GRAMMAR: &str = "use k:REGEX for the key, v:REGEX for the value or h:NAME:REGEX for a \
+const GRAMMAR: &str = "use REGEX or v:REGEX for the value, k:REGEX for the key or h:NAME:REGEX for a \
      header; a leading ! inverts the match";
 
 impl RecordFilter {
-    /// Reads `[!]k:REGEX`, `[!]v:REGEX` or `[!]h:NAME:REGEX`.
+    /// Reads `[!]REGEX`, `[!]v:REGEX`, `[!]k:REGEX` or `[!]h:NAME:REGEX`.
     pub fn parse(text: &str) -> Result<RecordFilter, ToolError> {
         let (negated, rest) = match text.strip_prefix('!') {
             Some(rest) => (true, rest),
             None => (false, text),
         };
-        let invalid = || {
-            ToolError::invalid(format!(
-                "invalid --grep '{text}': expected a k:, v: or h:NAME: prefix"
-            ))
-            .hint(GRAMMAR)
+        let invalid = |expected| {
+            ToolError::invalid(format!("invalid --grep '{text}': expected {expected}"))
+                .hint(GRAMMAR)
         };
-        let (field, pattern) = match rest.split_once(':').ok_or_else(invalid)? {
-            ("k", pattern) => (Field::Key, pattern),
-            ("v", pattern) => (Field::Value, pattern),
-            ("h", named) => {
-                let (name, pattern) = named.split_once(':').ok_or_else(invalid)?;
+        let (field, pattern) = match rest.split_once(':') {
+            Some(("k", pattern)) => (Field::Key, pattern),
+            Some(("v", pattern)) => (Field::Value, pattern),
+            Some(("h", named)) => {
+                let (name, pattern) =
+                    named.split_once(':').ok_or_else(|| invalid("h:NAME:REGEX"))?;
                 (Field::Header(name.as_bytes().to_vec()), pattern)
             }
-            (_, _) => return Err(invalid()),
+            None if rest.is_empty() => return Err(invalid("a regular expression")),
+            Some(_) | None => (Field::Value, rest),
         };
         let regex = Regex::new(pattern)
             .map_err(|error| ToolError::invalid(format!("invalid --grep '{text}': {error}")))?;
@@ -141,6 +141,10 @@ mod tests {
     fn conditions() {
         for (text, kept) in [
             ("v:error", true),
+            ("error", true),
+            ("error: ", true),
+            ("!error", false),
+            ("x:error", false),
             ("v:^error", false),
             ("!v:error", false),
             ("!v:warn", true),
@@ -155,7 +159,7 @@ mod tests {
         ] {
             assert_eq!(RecordFilter::parse(text).unwrap().matches(&view()), kept, "{text}");
         }
-        for text in ["", "error", "x:error", "h:id", "v:(", "!"] {
+        for text in ["", "h:id", "v:(", "!"] {
             assert!(RecordFilter::parse(text).is_err(), "{text}");
         }
     }

@@ -8,58 +8,65 @@ mod builtins;
 mod compile;
 mod compute;
 mod dates;
-mod demand;
 mod document;
 mod edit;
 mod eval;
+mod expect;
 mod expr;
-mod field_check;
+mod headers;
 mod input;
 mod interrupt;
+mod masks;
+mod math;
+mod memory;
 mod messages;
-mod misplaced;
+mod names;
 mod number;
 mod operators;
-mod outline;
 mod paths;
 mod pattern;
+mod prefilter;
 mod relax;
 mod stack;
 mod strings;
 mod syntax;
-mod targets;
 #[cfg(test)]
 mod tests;
 mod text;
+mod tombstone;
+mod usage;
 mod value;
 mod write;
 
+use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 
-use self::demand::Demand;
+use self::compile::{Substitute, Substitutes};
 pub use self::edit::{Edit, EditedRecord};
 use self::eval::Evaluator;
 use self::expr::Program;
-pub use self::field_check::{Declares, FieldCheck, UnknownField};
-pub use self::input::JqInput;
+pub use self::input::{Declares, JqInput};
 use self::interrupt::Steps;
 pub use self::interrupt::interrupt_long_evaluations;
+use self::masks::Mask;
+use self::memory::Charge;
 use self::messages::Quoting;
-use self::outline::Outline;
+pub use self::names::{Doubt, NameCheck};
+use self::prefilter::Prefilter;
 use self::stack::StackBase;
+use self::usage::Usage;
 use self::value::exception::{Emit, Exception, Flow};
-use self::value::{BYTES_MAX, Guard, ITEMS_MAX, Object, Value, too_large};
+use self::value::{Guard, ITEMS_MAX, Object, Value};
 use self::write::Style;
-use super::jsonl::Embed;
-use super::record::RecordView;
 use super::text::excerpt;
 use crate::records::ToolError;
+use crate::schema::Fields;
 
 /// A compiled jq expression. Its input is the record's `jsonl` envelope.
 ///
-/// Evaluation is not sandboxed: an expression can read the environment, loop forever or exhaust
-/// the memory. Optimised, it needs at most 2 MiB of stack.
+/// Evaluation is not sandboxed: an expression can read the environment or loop forever.
+/// Optimised, it needs at most 2 MiB of stack.
 #[derive(Clone)]
 pub struct JqFilter {
     compiled: Arc<Compiled>,
@@ -70,11 +77,12 @@ pub struct JqFilter {
 struct Compiled {
     code: String,
     program: Program,
-    /// The part of the input that decides whether there is a result, and whether it is true.
-    needed_to_decide: Demand,
-    /// The part of the input that the results depend on.
-    needed_for_results: Demand,
-    outline: Outline,
+    /// The program of an edit for a record without a value.
+    tombstone_program: Option<Program>,
+    usage: Usage,
+    names: NameCheck,
+    mask: Mask,
+    prefilter: Option<Prefilter>,
     /// An expression that names `key_b64` or `value_b64` handles binary data itself.
     guard: Guard,
 }
@@ -115,6 +123,8 @@ pub enum JqErrorKind {
     Unreadable(&'static str),
     /// An expression that must only select has an edited or projected record as its result.
     Reshaped,
+    /// A result still has data that the expression is meant to hide.
+    Unmasked,
     /// An error that jq does not have, and that `try` therefore does not catch.
     Fatal,
     /// See [`interrupt_long_evaluations`]. The record is not at fault.
@@ -126,10 +136,22 @@ pub enum JqErrorKind {
 impl JqFilter {
     /// Compiles an expression. Constant patterns and keys of `hmac` are checked too.
     pub fn parse(code: &str) -> Result<JqFilter, ToolError> {
-        let invalid = |reason: String| invalid(code, &reason);
-        let example = "example: select(.value.total > 10) | {key, total: .value.total}";
-        let term = syntax::parse(code).map_err(|reason| invalid(reason).hint(example))?;
-        JqFilter::compile(code, &term).map_err(invalid)
+        JqFilter::compile(code, &parse(code)?, false).map_err(|reason| invalid(code, &reason))
+    }
+
+    /// Compiles an expression for [`JqFilter::edit`].
+    pub fn parse_edit(code: &str) -> Result<JqFilter, ToolError> {
+        let term = parse(code)?;
+        let filter =
+            JqFilter::compile(code, &term, true).map_err(|reason| invalid(code, &reason))?;
+        if !filter.compiled.usage.is_complete {
+            return Err(invalid(
+                code,
+                "its functions call each other too often to check its fields",
+            ));
+        }
+        usage::check_commas(&term).map_err(|reason| invalid(code, &reason))?;
+        Ok(filter)
     }
 
     /// Returns this condition without its tests of the value and the headers, if it has any.
@@ -147,27 +169,62 @@ impl JqFilter {
         let code = &self.compiled.code;
         let mut term = syntax::parse(code).ok()?;
         let has_changed = rewrite(&mut term);
-        if has_changed { JqFilter::compile(code, &term).ok() } else { None }
+        let is_edit = self.compiled.tombstone_program.is_some();
+        if has_changed { JqFilter::compile(code, &term, is_edit).ok() } else { None }
     }
 
-    fn compile(code: &str, term: &syntax::Term<'_>) -> Result<JqFilter, String> {
-        let program = compile::compile(term)?;
-        misplaced::check(&program.main)?;
-        let outline = Outline::of_expression(term);
+    fn compile(code: &str, term: &syntax::Term<'_>, is_edit: bool) -> Result<JqFilter, String> {
+        let mut usage = Usage::of(term);
+        let mut substitutes = Substitutes::from_iter(usage.expectations.iter().map(|it| {
+            (it.term, Substitute::Checked { check: it.expected.check(), is_input: it.is_input })
+        }));
+        let program = compile::compile(term, &substitutes)?;
+        if let Some(mistake) = usage.mistake.take() {
+            return Err(mistake);
+        }
+        let mut tombstone_program = None;
+        if is_edit {
+            tombstone::add_substitutes(term, &usage, &mut substitutes);
+            tombstone_program = Some(compile::compile(term, &substitutes)?);
+        }
         let guard = Guard {
             is_record: true,
-            key: !outline.names_base64_of("key"),
-            value: !outline.names_base64_of("value"),
+            key: !usage.names_base64_of("key"),
+            value: !usage.names_base64_of("value"),
         };
+        let names = NameCheck::of(&usage);
         let compiled = Compiled {
             code: code.to_owned(),
+            prefilter: Prefilter::of(&program.main),
             program,
-            needed_to_decide: Demand::of_expression(term, &Demand::TYPE_ONLY),
-            needed_for_results: Demand::of_expression(term, &Demand::Whole),
-            outline,
+            tombstone_program,
+            mask: Mask::of(&usage, &names),
+            usage,
+            names,
             guard,
         };
         Ok(JqFilter { compiled: Arc::new(compiled), guard })
+    }
+
+    /// Returns whether a result can be [`JqErrorKind::Unmasked`].
+    pub fn is_mask(&self) -> bool {
+        let Compiled { code, names, usage, .. } = &*self.compiled;
+        names.has_edits() || usage.edits_within_value || code.contains("hmac")
+    }
+
+    /// Returns the check of the expression's names. The caller must show it the records.
+    pub fn name_check(&self) -> &NameCheck {
+        &self.compiled.names
+    }
+
+    /// Returns the parts of the input that the results depend on.
+    pub fn shown_fields(&self) -> &Fields {
+        &self.compiled.usage.shown
+    }
+
+    /// Returns the parts of the input that decide if there is a result, or a true one.
+    pub fn deciding_fields(&self) -> &Fields {
+        &self.compiled.usage.decided_by
     }
 
     /// Returns a filter that sees a binary key or value as null, except in [`JqFilter::edit`].
@@ -178,45 +235,52 @@ impl JqFilter {
     /// Returns whether the results can depend on this member of the input, if only because they
     /// include it.
     pub fn may_use(&self, member: &str) -> bool {
-        self.compiled.needed_for_results.includes(member)
+        usage::includes(self.shown_fields(), member)
     }
 
     /// Returns whether this member of the input can decide if there is a result, or a true one.
     pub fn may_select_by(&self, member: &str) -> bool {
-        self.compiled.needed_to_decide.includes(member)
+        usage::includes(self.deciding_fields(), member)
     }
 
     /// Returns whether the text of the expression names this member of the input.
     pub fn names(&self, member: &str) -> bool {
-        self.compiled.outline.names(member)
+        self.compiled.usage.members.contains(member)
     }
 
     /// Returns whether the expression needs the content of `key` or `value`: it names that member,
     /// and does not also handle binary data by naming its `_b64` form.
     pub fn reads(&self, member: &str) -> bool {
-        self.names(member) && !self.compiled.outline.names_base64_of(member)
+        self.names(member) && !self.compiled.usage.names_base64_of(member)
     }
 
     /// Returns the results for a record. No results means that the record is filtered out.
-    pub fn run(&self, record: &RecordView<'_>, embed: Embed) -> Result<Vec<JqResult>, JqError> {
-        let input = JqInput::new(record, embed);
+    pub fn run(&self, input: &JqInput<'_>) -> Result<Vec<JqResult>, JqError> {
+        let evaluator = Evaluator::new(&self.compiled.program);
+        let exposure = self.compiled.mask.examine(input);
         let mut results = Vec::new();
-        let mut bytes_len = 0;
-        self.evaluate(self.root(&input), &mut |result| {
+        let mut charge = Charge::default();
+        let flow = evaluator.main(self.root(input), &mut |result| {
+            exposure.check(&result, &evaluator.hashed.borrow(), false)?;
             let json = write::to_bytes(&result, Style::Result)?;
-            bytes_len += json.capacity() + size_of::<JqResult>();
+            charge.add(json.capacity() + 2 * size_of::<JqResult>());
             results.push(JqResult(json));
-            if bytes_len > BYTES_MAX { Err(too_large()) } else { Ok(()) }
-        })?;
+            Ok(())
+        });
+        flow.map_err(|error| JqError::of(&error, &evaluator, Quoting::All))?;
         Ok(results)
     }
 
     /// Returns whether a result is neither `false` nor `null`. A string, array or object that is
     /// not the record or a part of it is [`JqErrorKind::Reshaped`], because its author expects an
     /// edit.
-    pub fn selects(&self, record: &RecordView<'_>, embed: Embed) -> Result<bool, JqError> {
-        let input = JqInput::new(record, embed);
-        let root = self.root(&input);
+    pub fn selects(&self, input: &JqInput<'_>) -> Result<bool, JqError> {
+        if let (Some(prefilter), Some(json)) = (&self.compiled.prefilter, input.embedded_value())
+            && prefilter.rejects(json)
+        {
+            return Ok(false);
+        }
+        let root = self.root(input);
         let mut is_selected = false;
         let mut is_reshaped = false;
         self.evaluate(root.clone(), &mut |result| {
@@ -238,19 +302,22 @@ impl JqFilter {
     pub fn edit(&self, input: &JqInput<'_>) -> Result<Vec<EditedRecord>, JqError> {
         let record = input.record();
         let object = Object::Lazy(input, self.compiled.guard);
-        let evaluator = Evaluator {
-            keeps_tombstone: record.value.is_none(),
-            edited_value: record.value,
-            ..self.evaluator()
+        let Compiled { program, tombstone_program, mask, .. } = &*self.compiled;
+        let program = match tombstone_program {
+            Some(tombstone_program) if record.value.is_none() => tombstone_program,
+            Some(_) | None => program,
         };
+        let edited_value = Some(record.value.unwrap_or_default());
+        let evaluator = Evaluator { edited_value, ..Evaluator::new(program) };
+        let exposure = mask.examine(input);
         let mut records = Vec::new();
-        let mut bytes_len = 0;
-        let root = Value::Object(object.clone());
-        let flow = self.evaluate_with(&evaluator, root, &mut |result| {
+        let mut charge = Charge::default();
+        let flow = evaluator.main(Value::Object(object.clone()), &mut |result| {
             let edited = EditedRecord::of(&result, &object, record)?;
-            bytes_len += edited.size(record);
+            exposure.check(&result, &evaluator.hashed.borrow(), true)?;
+            charge.add(edited.size(record));
             records.push(edited);
-            if bytes_len > BYTES_MAX { Err(too_large()) } else { Ok(()) }
+            Ok(())
         });
         flow.map_err(|error| {
             JqError::of(&error, &evaluator, Quoting::OnlyFrom(&self.compiled.code))
@@ -289,33 +356,35 @@ impl JqFilter {
     }
 
     fn evaluate<'a>(&'a self, input: Value<'a>, emit: Emit<'_, 'a>) -> Result<(), JqError> {
-        let evaluator = self.evaluator();
-        let flow = self.evaluate_with(&evaluator, input, emit);
-        flow.map_err(|error| JqError::of(&error, &evaluator, Quoting::All))
+        let evaluator = Evaluator::new(&self.compiled.program);
+        evaluator.main(input, emit).map_err(|error| JqError::of(&error, &evaluator, Quoting::All))
     }
+}
 
-    fn evaluate_with<'a>(
-        &'a self,
-        evaluator: &Evaluator<'a>,
-        input: Value<'a>,
-        emit: Emit<'_, 'a>,
-    ) -> Flow<'a> {
-        let mut count = 0;
-        evaluator.run(&self.compiled.program.main, None, input, &mut |result| {
-            count += 1;
-            if count > ITEMS_MAX { Err(too_large()) } else { emit(result) }
-        })
-    }
-
-    fn evaluator(&self) -> Evaluator<'_> {
-        let functions = &self.compiled.program.functions;
+impl<'a> Evaluator<'a> {
+    fn new(program: &'a Program) -> Evaluator<'a> {
         Evaluator {
-            functions,
+            program,
             stack: StackBase::here(),
             steps: Steps::default(),
-            keeps_tombstone: false,
             edited_value: None,
+            hashed: RefCell::default(),
         }
+    }
+
+    /// Runs the whole program.
+    fn main(&self, input: Value<'a>, emit: Emit<'_, 'a>) -> Flow<'a> {
+        memory::reset();
+        let mut count = 0;
+        self.run(&self.program.main, None, input, &mut |result| {
+            count += 1;
+            if count > ITEMS_MAX {
+                return Err(Exception::fatal("a record has more than 8,388,608 results", &[]));
+            }
+            memory::check()?;
+            emit(result)
+        })?;
+        memory::check()
     }
 }
 
@@ -324,6 +393,7 @@ impl JqError {
         let kind = match exception {
             _ if evaluator.steps.is_interrupted() => JqErrorKind::Interrupted,
             Exception::Unreadable(member) => JqErrorKind::Unreadable(member),
+            Exception::Unmasked(_) => JqErrorKind::Unmasked,
             Exception::Fatal(_) => JqErrorKind::Fatal,
             _ => JqErrorKind::Failed,
         };
@@ -352,6 +422,11 @@ impl JqResult {
     pub fn text(&self) -> std::borrow::Cow<'_, [u8]> {
         super::json::content(&self.0).ok().flatten().unwrap_or(self.json().into())
     }
+}
+
+fn parse(code: &str) -> Result<syntax::Term<'_>, ToolError> {
+    let example = "example: select(.value.total > 10) | {key, total: .value.total}";
+    syntax::parse(code).map_err(|reason| invalid(code, &reason).hint(example))
 }
 
 fn invalid(code: &str, reason: &str) -> ToolError {

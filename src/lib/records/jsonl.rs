@@ -21,7 +21,24 @@ pub enum Embed {
 }
 
 impl Embed {
-    pub(super) fn includes_value(self) -> bool {
+    /// Returns the choice that includes the key and the value as the flags say.
+    #[inline]
+    pub fn of([key, value]: [bool; 2]) -> Embed {
+        match (key, value) {
+            (false, false) => Embed::Nothing,
+            (false, true) => Embed::Value,
+            (true, false) => Embed::Key,
+            (true, true) => Embed::Both,
+        }
+    }
+
+    /// Returns whether the key is nested.
+    pub fn includes_key(self) -> bool {
+        matches!(self, Embed::Key | Embed::Both)
+    }
+
+    /// Returns whether the value is nested.
+    pub fn includes_value(self) -> bool {
         matches!(self, Embed::Value | Embed::Both)
     }
 }

@@ -5,7 +5,6 @@ pub mod canonical_json;
 pub mod command_line;
 pub mod csv_output;
 mod dates;
-pub mod decimal;
 pub(crate) mod error;
 pub mod escape;
 pub mod filter;

@@ -7,27 +7,34 @@
 mod avro;
 mod columns;
 mod comparison;
+mod decimal;
 mod error;
+mod fields;
 #[cfg(feature = "cli")]
 mod generate;
 mod json;
 mod json_schema;
+mod marks;
 mod protobuf;
 
 #[cfg(test)]
 mod tests;
 
 use std::any::Any;
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 
 pub use avro::container::ContainerReader;
 pub(crate) use avro::container::decode_container;
 pub use columns::{CellType, Column};
+pub use decimal::{DIGITS_MAX, Decimal};
 pub use error::{Anomaly, AnomalyKind, DataError, Incompatibility, SchemaError};
+pub use fields::Fields;
 #[cfg(feature = "cli")]
 pub use generate::{GenerateOptions, Generator};
 pub(crate) use json::without_comments;
+pub use marks::{may_have_marks, unmark};
 
 /// The language of a schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -177,17 +184,27 @@ impl Schema {
         self.format.has_field(name)
     }
 
-    /// Returns whether the schema declares the field at `path`, which has no steps for arrays.
+    /// Returns what the schema says about the field at `path`, which has no steps for arrays.
     /// `indexes` chooses a Protobuf message. Without any, it is the one that `decode` reads.
-    pub fn declares(&self, indexes: &[usize], path: &[&str]) -> bool {
+    pub fn declares(&self, indexes: &[usize], path: &[&str]) -> Declaration {
         self.format.declares(indexes, path)
     }
 
     /// Appends `payload`, which has no schema id prefix, to `out` as one line of JSON. An error
     /// leaves `out` unchanged.
     pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
+        self.decode_with(DecodeOptions::default(), payload, out)
+    }
+
+    /// Like [`Schema::decode`], with options.
+    pub fn decode_with(
+        &self,
+        options: DecodeOptions<'_>,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Anomaly>, DataError> {
         let start = out.len();
-        let decoded = self.format.decode(payload, out);
+        let decoded = self.format.decode(options, payload, out);
         if decoded.is_err() {
             out.truncate(start);
         }
@@ -229,6 +246,42 @@ pub enum Scalars {
     /// An empty cell is null if the field is nullable. A cell for a record, an array or a map holds
     /// JSON.
     CsvCells,
+    /// Like `Typed`, for JSON that was decoded with [`DecodeOptions::marks_invalid_utf8`].
+    Marked,
+}
+
+impl Scalars {
+    /// Returns the bytes of a string.
+    fn bytes_of(self, text: &str) -> Cow<'_, [u8]> {
+        if self == Scalars::Marked { unmark(text.as_bytes()) } else { text.as_bytes().into() }
+    }
+}
+
+/// How a payload becomes JSON.
+#[derive(Clone, Copy, Debug)]
+pub struct DecodeOptions<'a> {
+    /// The fields that the JSON must have. Avro skips the others.
+    pub fields: &'a Fields,
+    /// Whether bytes that are not UTF-8 become marks, from which [`Scalars::Marked`] and [`unmark`]
+    /// restore them. Otherwise they become U+FFFD.
+    pub marks_invalid_utf8: bool,
+}
+
+impl Default for DecodeOptions<'_> {
+    fn default() -> Self {
+        DecodeOptions { fields: &Fields::All, marks_invalid_utf8: false }
+    }
+}
+
+/// What a schema says about a field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Declaration {
+    /// The schema lists the fields of its parent, and this is not among them.
+    Lacking,
+    /// Nothing, as for a key of a map.
+    Unknown,
+    /// The schema has the field.
+    Declared,
 }
 
 /// The methods of [`Schema`] that each language implements.
@@ -245,7 +298,12 @@ trait Format: Any + Send + Sync {
         writer: &Schema,
     ) -> Option<Vec<Incompatibility>>;
     fn has_field(&self, name: &str) -> bool;
-    fn declares(&self, indexes: &[usize], path: &[&str]) -> bool;
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError>;
+    fn declares(&self, indexes: &[usize], path: &[&str]) -> Declaration;
+    fn decode(
+        &self,
+        options: DecodeOptions<'_>,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Anomaly>, DataError>;
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError>;
 }

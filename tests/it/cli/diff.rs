@@ -130,6 +130,18 @@ fn records_with_schemas_compare_by_content() {
     let json = check(&a, &format!("{words} --raw"), [1, 1, 0, 0]);
     assert_eq!(json["differences"][0]["b"]["offset"], 0);
 
+    let by_key = |node, url, name: &str, values| {
+        let path = dir.path().join(name);
+        let words =
+            format!("produce keyed -K = --value-schema {} --registry {url}", path.display());
+        ok_words(node, &words, values);
+    };
+    by_key(&a, &a_url, "x.avsc", "a={\"x\":1,\"y\":2}\nb={\"x\":3,\"y\":4}\n");
+    by_key(&b, &b_url, "y.avsc", "b={\"x\":4,\"y\":3}\na={\"x\":1,\"y\":2}\n");
+    let keyed =
+        format!("keyed --by-key --to {} --registry {a_url} --to-registry {b_url}", b.address());
+    check(&a, &keyed, [1, 1, 0, 0]);
+
     let wrong = format!("topic diff {words} --registry {a_url} --to-registry {b_url}/missing");
     assert!(!run_words(&a, &wrong, "").assert_failure(1, &[]).stdout.starts_with("equal"));
 }

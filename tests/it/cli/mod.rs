@@ -22,6 +22,7 @@ mod lag;
 mod log;
 mod lost_responses;
 mod memory;
+mod names;
 mod offline_replicas;
 mod old_brokers;
 mod on_call;

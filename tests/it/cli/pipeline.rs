@@ -317,6 +317,8 @@ fn browse_and_the_console_never_take_a_bad_record_for_a_mismatch() {
         ("scan?", "where", ".value.debit == 5", cause),
         ("export?format=jsonl", "jq", "del(.value.name)", cause),
         ("export?format=jsonl&to=1", "jq", "del(.value.name)", r#"{"debit":5,"credit":7}"#),
+        ("scan?", "where", ".value.dbeit == 5", "(nearest: debit)"),
+        ("export?format=jsonl", "jq", "del(.value.nmae)", "(nearest: name)"),
         ("scan?", "where", ".value.debit = 6", "edits the record"),
         ("redrive?preview=on&target=back", "jq", ".value.name = \"x\"", "edits the record"),
     ] {
@@ -396,6 +398,13 @@ fn key_is_searched_everywhere_unless_a_partitioner_is_named() {
     for partitioner in ["", " --partitioner murmur2"] {
         let words = format!("consume numbers -e -s key=int64 --key -7{partitioner}");
         assert_eq!(sorted(&words), "minus");
+    }
+    // This number looks like a schema id.
+    ok_words(&node, "produce numbers -K : --key-schema int64", "16777216:large\n");
+    ok_words(&node, "produce numbers -K :", "42:text\n");
+    for (key, values) in [("42", "answer text"), ("-7", "minus"), ("16777216", "large"), ("1", "")]
+    {
+        assert_eq!(sorted(&format!("consume numbers -e --key {key}")), values);
     }
     for (flags, message) in [
         ("--key a --partitioner murmur2 -g g", "both choose the partitions"),

@@ -37,14 +37,14 @@ fn copy_creates_nothing_if_a_name_is_misspelled() {
     // `@` stands for the name.
     let cases = [
         ("del(.value.@)", "email", "emial"),
-        ("del(.value.@)", "email", "address"),
-        (r#".value.@|=hmac("k")"#, "email", "Email"),
+        ("del(.value.@)", "email", "mail"),
+        (".value.@|=length", "email", "Email"),
         ("del(.value.id,.value.@)", "email", "emial"),
         (r#"(.value.id,.value["@"])|=null"#, "email", "emial"),
         (".value.@+=1", "id", "di"),
         ("del(.value.user.@)", "phone", "email"),
         ("del(.value.@.phone)", "user", "usr"),
-        ("del(.value.user?.@)", "phone", "fone"),
+        ("del(.value.user?.@)", "phone", "phon"),
         ("del(.value.cards[]?.@)", "number", "nubmer"),
         (".value.cards|=map(del(.@))", "number", "nubmer"),
         (".value|=(.id=0|del(.@))", "email", "emial"),
@@ -52,14 +52,14 @@ fn copy_creates_nothing_if_a_name_is_misspelled() {
         ("{key,value:(.value|del(.@))}", "email", "emial"),
         ("if(.value.@)then(del(.value.@))else(.)end", "email", "emial"),
         ("try(del(.value.@))", "email", "emial"),
-        ("del(..|objects|.@)", "phone", "fone"),
+        ("del(..|objects|.@)", "phone", "phnoe"),
         (r#"delpaths([["value","@"]])"#, "email", "emial"),
         (r#"("id","@")as$f|del(.value[$f])"#, "email", "emial"),
         (r#".value|=if(.)then(with_entries(select(.key!="@")))else(.)end"#, "email", "emial"),
         (r#"del(.headers[]|select(.name=="@"))"#, "token", "Token"),
-        (r#"del(.headers[]|select(.@=="token"))"#, "name", "key"),
+        ("del(.headers.@)", "token", "tokne"),
         (r#".headers|=map(select(.name|IN("@")|not))"#, "token", "tokn"),
-        (r#"(.headers[]|select(.name=="@").value)="x""#, "token", "auth"),
+        (r#"(.headers[]|select(.name=="@").value)="x""#, "token", "TOKEN"),
         (r#".value.@="x""#, "cards", "card"),
     ];
     for (code, right, wrong) in cases {
@@ -70,11 +70,11 @@ fn copy_creates_nothing_if_a_name_is_misspelled() {
     }
     for flags in ["--dry-run", "--follow", "--txn id", "--on-error skip"] {
         run_words(&node, &format!("topic copy t c --map del(.value.emial) {flags}"), "")
-            .assert_failure(1, &["field .value.emial", "(nearest: email, ", "write .emial? if"]);
+            .assert_failure(1, &["field .value.emial", "(nearest: email)", "write .emial? if"]);
     }
-    let keys = run_words(&node, "topic copy t c --map del(.value.logins.x)", "");
-    assert!(keys.code == 1 && !keys.stderr.contains("SECRET"), "{keys:?}");
     assert_eq!(ok_words(&node, "topic list --no-headers", ""), topics);
+    let keys = run_words(&node, "topic copy t c --map del(.value.logins.example)", "");
+    assert!(keys.code == 0 && !keys.stderr.contains("SECRET"), "{keys:?}");
 }
 
 #[test]
@@ -108,7 +108,8 @@ fn copy_accepts_new_optional_and_unselected_fields() {
         "del(..|.phone?)",
         r#"select(all(.headers[];.name!="other"))"#,
         r#"del(.value.email) --where .key=="b""#,
-        "del(.value.emial) -o :1",
+        ".value.uid=.value.id",
+        "del(.value.address)",
     ];
     for (case, flags) in accepted.iter().enumerate() {
         ok_words(&node, &format!("topic copy t c{case} --map {flags}"), "");
@@ -116,31 +117,30 @@ fn copy_accepts_new_optional_and_unselected_fields() {
 }
 
 #[test]
-fn assignment_stops_before_the_first_record_with_a_similar_name() {
+fn assignment_is_refused_if_a_record_has_a_similar_name() {
     let node = node_with_users();
-    for (target, code) in [("set", r#".value.emial="x""#), ("add", r#".value+={emial:"x"}"#)] {
-        run_words(&node, &format!("topic copy t {target} --on-error skip --map {code}"), "")
-            .assert_failure(1, &["offset 2 (nearest: email", "to add the field"]);
-        assert!(!ok_words(&node, &format!("consume {target} -e"), "").contains("SECRET"));
+    for code in [r#".value.emial="x""#, r#".value+={emial:"x"}"#] {
+        run_words(&node, &format!("topic copy t c --on-error skip --map {code}"), "")
+            .assert_failure(1, &["(nearest: email)", "to add it"]);
     }
+    assert_eq!(ok_words(&node, "topic list --no-headers", "").lines().count(), 1);
 }
 
 #[test]
-fn assignment_stops_before_a_record_that_has_the_field_in_another_object() {
+fn assignment_is_refused_if_a_record_has_the_field_in_another_object() {
     let node = node_with_users();
     let cases = [
         (".value.phone=null", "correct the path"),
         (".value.number=null", "correct the path"),
         (".value.user.email=null", "correct the path"),
-        (".value.payload.email=null", "correct the path"),
+        (".value.payload.email=null", ".value.email is there"),
         (".value+={phone:null}", "correct the path"),
         (".value*={user:{phoen:null}}", "nearest: phone"),
     ];
-    for (case, (code, cause)) in cases.into_iter().enumerate() {
-        run_words(&node, &format!("topic copy t c{case} --map {code}"), "")
-            .assert_failure(1, &["offset 2", cause]);
-        assert!(!ok_words(&node, &format!("consume c{case} -e"), "").contains("SECRET"));
+    for (code, cause) in cases {
+        run_words(&node, &format!("topic copy t c --map {code}"), "").assert_failure(1, &[cause]);
     }
+    assert_eq!(ok_words(&node, "topic list --no-headers", "").lines().count(), 1);
     // The first record has no item that could have the field.
     let input = "{\"id\":1,\"a\":[]}\n{\"id\":2,\"a\":[{\"id\":3}]}\n";
     ok_words(&node, "produce p --map .value.a[].id=0", input);
@@ -182,7 +182,7 @@ fn mask_leaves_a_null_parent_null() {
     ok_words(&node, r#"topic copy t c --map .value.card.pin|=hmac("k")"#, "");
     assert_eq!(ok_words(&node, "consume c -e -o 1", ""), unmasked);
     run_words(&node, r#"topic copy t d --map .card.pin|=hmac("k")"#, "")
-        .assert_failure(1, &["fields are below .value"]);
+        .assert_failure(2, &["fields are below .value"]);
 }
 
 #[test]
@@ -206,24 +206,24 @@ fn field_of_the_schema_needs_no_record() {
         let copy = |code| side.run(&format!("topic copy {topic} c --dry-run --map {code}"), "");
         copy("del(.value.card.pin)").assert_success();
         for code in ["del(.value.userEmail)", "del(.value.mail)", "del(.value.pin)"] {
-            copy(code).assert_failure(1, &["is not in any record", "user_email"]);
+            copy(code).assert_failure(1, &["nor in its schema", "user_email"]);
         }
     }
     // The encoder would accept the JSON name.
     let schema = side.file("u.proto", proto) + "#User";
     let produce = format!("produce proto --value-schema {schema} --map del(.value.user_email)");
-    side.run(&produce, "{\"userEmail\":\"a\"}\n").assert_failure(1, &["nearest: userEmail"]);
+    side.run(&produce, "{\"userEmail\":\"a\"}\n").assert_failure(1, &[".value.userEmail is there"]);
 }
 
 #[test]
 fn follow_on_an_empty_source_checks_the_first_record() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1", "");
-    let follower = Follower::start(&node, &["--map", "del(.value.address)"]);
+    let follower = Follower::start(&node, &["--map", "del(.value.emial)"]);
     ok_words(&node, "produce t -K = -Z", "a=\n");
     until_holds(&node, "c -Z", "NULL\n");
     ok_words(&node, "produce t", "{\"email\":\"a\"}\n");
-    follower.assert_exit(1, ".value.address is not in the record at t-0, offset 1");
+    follower.assert_exit(1, ".value.emial is not in the record at t-0, offset 1");
     assert_eq!(ok_words(&node, "consume c -e -Z", ""), "NULL\n");
 }
 
@@ -233,11 +233,11 @@ fn resumed_copy_is_checked_and_may_add_a_question_mark() {
     let copy = |code| run_words(&node, &format!("topic copy t c --txn id --map {code}"), "");
     ok_words(&node, "topic create t -p 1", "");
     copy("del(.value.email)").assert_success();
-    ok_words(&node, "produce t", "{\"id\":1}\n");
+    ok_words(&node, "produce t", "{\"emails\":1}\n");
     copy("del(.value.email)").assert_failure(1, &["is not in any record"]);
     assert_eq!(ok_words(&node, "consume c -e", ""), "");
     copy("del(.value.email?)").assert_success();
-    until_holds(&node, "c", "{\"id\":1}\n");
+    until_holds(&node, "c", "{\"emails\":1}\n");
 }
 
 #[test]

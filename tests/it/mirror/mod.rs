@@ -6,6 +6,7 @@ mod dead_letters;
 mod field_check;
 mod groups;
 mod loops;
+mod masks;
 mod outages;
 mod progress;
 mod reruns;

@@ -9,6 +9,8 @@ use klog::internal::schema::SchemaType;
 use klog::internal::tools::read::pipeline::{
     Decodings, Expression, KeyFilter, Need, OnError, Pipeline, Sample, Selection,
 };
+use klog::internal::tools::read::survey;
+use klog::types::TopicName;
 
 use crate::args;
 use crate::context::Context;
@@ -31,13 +33,14 @@ pub struct PipelineArgs {
     ///
     /// Its input has .key, .value, .headers, .topic, .partition, .offset and .timestamp, as in
     /// --where '.value.total > 10'. A record is selected if a result is neither false nor null, and
-    /// it is never changed. If repeated, all must be true.
+    /// it is never changed. If repeated, all must be true. A name that seems to be misspelled is an
+    /// error, unless a ? follows it.
     #[arg(long = "where", value_name = "EXPR")]
     pub conditions: Vec<String>,
     /// Only records with exactly this key
     ///
-    /// The key is compared as it is decoded, so a binary number needs -s key=TYPE. All partitions
-    /// are searched, unless --partitioner is given.
+    /// The key is compared as it is decoded. An integer also finds a binary int16, int32 or int64.
+    /// All partitions are searched, unless --partitioner is given.
     #[arg(long, allow_negative_numbers = true)]
     pub key: Option<String>,
     /// With --key, read only that key's partition
@@ -47,10 +50,11 @@ pub struct PipelineArgs {
     #[arg(long, value_name = "NAME", requires = "key", hide_short_help = true)]
     #[arg(value_parser = args::choice(PARTITIONERS))]
     pub partitioner: Option<Partitioner>,
-    /// Filter by key (k:), value (v:), header (h:NAME:)
+    /// Search the value, key (k:) or a header (h:NAME:)
     ///
-    /// A leading ! negates the filter. If repeated, all filters must match.
-    #[arg(long, value_name = "FIELD:REGEX")]
+    /// A leading ! negates the filter. If repeated, all filters must match. Write v: before a
+    /// pattern for the value that starts with one of these prefixes.
+    #[arg(long, value_name = "REGEX")]
     pub grep: Vec<String>,
     /// Only this share of the keys, e.g. 1%
     ///
@@ -109,6 +113,15 @@ impl PipelineArgs {
         Ok(Pipeline { decodings, selection, on_error, ..Pipeline::default() })
     }
 
+    /// Fails if the flags could pass on a record that a map has not edited.
+    pub fn allow_map(&self) -> Result<(), Failure> {
+        if self.on_error != Some(OnError::Raw) {
+            return Ok(());
+        }
+        let message = "cannot use --on-error raw with --map: a record would be written unedited";
+        Err(Failure::usage(message).hint("use --on-error skip"))
+    }
+
     /// Gives the pipeline the known registry, if one of its stages can use it.
     pub fn find_registry(&self, pipeline: &mut Pipeline, ctx: &Context) -> anyhow::Result<()> {
         let mut strongest = Need::Unused;
@@ -149,6 +162,15 @@ impl PipelineArgs {
         flags.extend(self.sample.as_deref().map(|share| ("--sample", share)));
         flags
     }
+}
+
+/// Fails if the records of the topics show that a name in an expression is wrong.
+pub fn check_names(
+    pipeline: &Pipeline,
+    session: &Session,
+    topics: &[TopicName],
+) -> Result<(), Failure> {
+    Ok(session.block_on(survey::check_names(&session.client, topics, pipeline, &session.out))?)
 }
 
 /// Applies `--partitioner`, and returns the only partition of the topic that needs to be read.

@@ -119,7 +119,8 @@ codes! {
     JqFailed "jq_failed" "A jq expression failed";
     JqEditsRecord "jq_edits_record" "A filter tries to edit records";
     MapFailed "map_failed" "`--map` gave no valid record";
-    UnknownField "unknown_field" "`--map` edits a field that the record lacks";
+    UnknownField "unknown_field" "An expression names a field that seems to be misspelled";
+    NotMasked "not_masked" "A result still has data that its expression is meant to hide";
     ExecFailed "exec_failed" "A program failed or cannot be run";
     ReaderFailed "reader_failed" "The reader of stdout failed";
     TooManyDeadLetters "too_many_dead_letters" "Too many records failed in a row";

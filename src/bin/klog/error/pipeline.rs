@@ -46,8 +46,7 @@ impl From<PipelineError> for Failure {
             }
             PipelineErrorKind::Edits => (
                 Code::JqEditsRecord,
-                "use a condition, such as .value.id == 7; to edit records, use 'klog topic copy \
-                 --map'"
+                "use a condition, such as .value.id == 7; to edit records, use --map"
                     .to_owned(),
             ),
             PipelineErrorKind::KeyHasSchema => (
@@ -57,6 +56,12 @@ impl From<PipelineError> for Failure {
                     .to_owned(),
             ),
             PipelineErrorKind::UnknownField { hint } => (Code::UnknownField, hint),
+            PipelineErrorKind::Unmasked => (
+                Code::NotMasked,
+                "list the fields to keep, as in '.value |= {id, total}', or leave such records out \
+                 with --on-error skip"
+                    .to_owned(),
+            ),
             PipelineErrorKind::Unmappable => (
                 Code::MapFailed,
                 "'klog consume' shows the record, and --on-error skip leaves such records out"

@@ -80,7 +80,7 @@ impl Formats {
             ..Decodings::default()
         };
         let needs = Needs::both(need);
-        let output = Presentation { needs, nesting: Nesting::Decoded, quotes_line_breaks: false };
+        let output = Presentation { needs, nesting: Nesting::Decoded, ..Presentation::default() };
         Pipeline { decodings, output, on_error, ..Pipeline::default() }
     }
 

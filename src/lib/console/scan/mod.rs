@@ -114,6 +114,7 @@ pub fn start(
         Purpose::Redrive => (query.condition(), Need::Unused, OnError::Skip),
     };
     let params = ScanParams {
+        topic: &query.topic,
         pipeline: query.formats.pipeline(console, need, on_error),
         search: &search,
         times: query.times(),

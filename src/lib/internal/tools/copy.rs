@@ -1,8 +1,8 @@
 //! The parts of `tools::copy` that are used.
 
 pub use crate::tools::copy::{
-    CLIENT_PROPERTIES, Copier, CopyOutcome, Transform, Transformed, check_checkpoint_group,
-    require_acks,
+    CLIENT_PROPERTIES, Copier, CopyOutcome, TakeResults, Transform, Transformed,
+    check_checkpoint_group, require_acks,
 };
 
 pub mod mirror {

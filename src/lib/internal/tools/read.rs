@@ -45,6 +45,10 @@ pub mod scan {
     pub use crate::tools::read::scan::{JQ_WORKER_NAME, run_jq_worker};
 }
 
+pub mod survey {
+    pub use crate::tools::read::survey::check_names;
+}
+
 pub mod time_range {
     pub use crate::tools::read::time_range::TimeFilter;
 }

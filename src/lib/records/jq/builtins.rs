@@ -7,11 +7,10 @@ use hmac::{Hmac, KeyInit as _, Mac as _};
 use jaq_core::ops::Math;
 use sha2::Sha256;
 
-use super::number::Number;
 use super::operators::{self, calculate, compare, compare_totally, equals};
 use super::value::exception::{Exception, Outcome};
 use super::value::{Builtin, Items, Members, Value};
-use super::{dates, paths, strings, write};
+use super::{dates, headers, math, memory, paths, strings, write};
 
 pub(super) const HMAC_WITHOUT_KEY: &str =
     "the key of hmac is missing, empty or not a string; for hmac(env.NAME), export NAME";
@@ -60,7 +59,11 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
         ("max", 0) => |input, _| extreme(&input, &input, Ordering::is_ge),
         ("_min", 1) => |input, arguments| extreme(&input, &arguments[0], Ordering::is_lt),
         ("_max", 1) => |input, arguments| extreme(&input, &arguments[0], Ordering::is_ge),
-        ("hmac", 1) => |input, arguments| hmac(&input, &arguments[0]),
+        ("bsearch", 1) => |input, arguments| search_sorted(&input, &arguments[0]),
+        ("stderr", 0) => |input, _| {
+            let _ = std::io::stderr().write_all(write::to_text(&input)?.as_bytes());
+            Ok(input)
+        },
         ("debug", 0) => |input, _| {
             let line = format!("[\"DEBUG:\",{}]\n", write::to_json(&input)?);
             let _ = std::io::stderr().write_all(line.as_bytes());
@@ -68,80 +71,16 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
         },
         _ => {
             let builtin = strings::named(name, arity).or_else(|| dates::named(name, arity));
-            return builtin.or_else(|| mathematical(name, arity));
+            return builtin.or_else(|| math::named(name, arity));
         }
     })
-}
-
-fn mathematical(name: &str, arity: usize) -> Option<Builtin> {
-    macro_rules! functions {
-        ($($name:literal => $function:expr),*; $($name2:literal => $function2:expr),*) => {
-            match (name, arity) {
-                $(($name, 0) => return Some(|input, _| Ok(f64::into($function(number(&input)?)))),)*
-                $(($name2, 2) => return Some(|_, arguments| {
-                    Ok(f64::into($function2(number(&arguments[0])?, number(&arguments[1])?)))
-                }),)*
-                _ => {}
-            }
-        };
-    }
-    functions!(
-        "sqrt" => f64::sqrt, "cbrt" => f64::cbrt, "exp" => f64::exp, "exp2" => f64::exp2,
-        "exp10" => |x| 10_f64.powf(x), "expm1" => f64::exp_m1, "log" => f64::ln,
-        "log2" => f64::log2, "log10" => f64::log10, "log1p" => f64::ln_1p, "sin" => f64::sin,
-        "cos" => f64::cos, "tan" => f64::tan, "asin" => f64::asin, "acos" => f64::acos,
-        "atan" => f64::atan, "sinh" => f64::sinh, "cosh" => f64::cosh, "tanh" => f64::tanh;
-        "pow" => f64::powf, "atan2" => f64::atan2, "hypot" => f64::hypot, "fmin" => f64::min,
-        "fmax" => f64::max, "fmod" => |a, b| a % b, "copysign" => f64::copysign
-    );
-    Some(match (name, arity) {
-        ("-", 0) => |input, _| negated(&input),
-        ("abs", 0) => |input, _| match compare(&input, &Value::count(0)) {
-            Ordering::Less => negated(&input),
-            Ordering::Equal | Ordering::Greater => Ok(input),
-        },
-        ("fabs", 0) => |input, _| number(&input).and_then(|_| length(&input)),
-        ("floor", 0) => |input, _| rounded(input, f64::floor),
-        ("ceil", 0) => |input, _| rounded(input, f64::ceil),
-        ("round", 0) => |input, _| rounded(input, f64::round),
-        ("trunc", 0) => |input, _| rounded(input, f64::trunc),
-        ("rint" | "nearbyint", 0) => |input, _| rounded(input, f64::round_ties_even),
-        ("nan", 0) => |_, _| Ok(f64::NAN.into()),
-        ("infinite", 0) => |_, _| Ok(f64::INFINITY.into()),
-        ("isnan", 0) => |input, _| Ok(Value::Bool(input.as_f64().is_some_and(f64::is_nan))),
-        ("isinfinite", 0) => {
-            |input, _| Ok(Value::Bool(input.as_f64().is_some_and(f64::is_infinite)))
-        }
-        ("isnormal", 0) => |input, _| Ok(Value::Bool(input.as_f64().is_some_and(f64::is_normal))),
-        _ => return None,
-    })
-}
-
-fn number<'a>(value: &Value<'a>) -> Outcome<'a, f64> {
-    value.as_f64().ok_or_else(|| Exception::error("%v number required", &[value]))
-}
-
-fn negated<'a>(value: &Value<'a>) -> Outcome<'a> {
-    match value {
-        Value::Number(number) => Ok(Value::Number(number.negated())),
-        _ => Err(Exception::error("%v cannot be negated", &[value])),
-    }
-}
-
-fn rounded<'a>(value: Value<'a>, round: fn(f64) -> f64) -> Outcome<'a> {
-    match &value {
-        Value::Number(number) if number.is_exact_integer() => Ok(value),
-        _ => Ok(round(number(&value)?).into()),
-    }
 }
 
 fn length<'a>(value: &Value<'a>) -> Outcome<'a> {
     Ok(match value {
         Value::Null => Value::count(0),
         Value::Bool(_) => return Err(Exception::error("%v has no length", &[value])),
-        Value::Number(number) if !number.is_exact_integer() => number.to_f64().abs().into(),
-        Value::Number(number) if number.compare(&Number::Integer(0)).is_lt() => negated(value)?,
-        Value::Number(_) => value.clone(),
+        Value::Number(_) => math::absolute(value)?,
         Value::String(text) => Value::count(text.chars().count()),
         Value::Array(array) => Value::count(array.len()),
         Value::Object(object) => Value::count(object.members().len()),
@@ -165,6 +104,9 @@ fn has<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a, bool> {
         (Value::Array(array), Value::Number(index)) => {
             Ok((0.0..array.len() as f64).contains(&index.to_f64().trunc()))
         }
+        (_, Value::String(name)) if let Some(headers) = headers::of(value) => {
+            Ok(headers::get(headers, name).is_some())
+        }
         _ => Err(Exception::error("Cannot check whether %t has a %t key", &[value, key])),
     }
 }
@@ -183,7 +125,7 @@ fn to_entries<'a>(value: &Value<'a>) -> Outcome<'a> {
     let mut entries = Items::default();
     value.for_each_child(&mut |key, child| {
         entries.push(Value::object([("key", key), ("value", child)]));
-        Ok(())
+        memory::check()
     })?;
     Ok(entries.into())
 }
@@ -216,7 +158,7 @@ fn flatten<'a>(value: &Value<'a>, depth: f64, items: &mut Items<'a>) -> Outcome<
             return flatten(&child, depth - 1.0, items);
         }
         items.push(child);
-        items.check_len()
+        memory::check()
     })
 }
 
@@ -238,6 +180,24 @@ fn sorted_pairs<'a>(
     Ok(pairs)
 }
 
+/// Returns an index of `wanted`, or else -1 minus the index at which it would be.
+fn search_sorted<'a>(array: &Value<'a>, wanted: &Value<'a>) -> Outcome<'a> {
+    let Value::Array(array) = array else {
+        return Err(Exception::error("%v cannot be searched from", &[array]));
+    };
+    // The standard library's search may find another of several equal items than jq's.
+    let mut range = 0..array.len();
+    while !range.is_empty() {
+        let middle = range.start.midpoint(range.end);
+        match compare(&array.get(middle).unwrap_or_default(), wanted) {
+            Ordering::Equal => return Ok(Value::count(middle)),
+            Ordering::Less => range.start = middle + 1,
+            Ordering::Greater => range.end = middle,
+        }
+    }
+    Ok((-1 - range.start as i64).into())
+}
+
 fn extreme<'a>(
     array: &Value<'a>,
     keys: &Value<'a>,
@@ -254,7 +214,7 @@ fn extreme<'a>(
 
 /// Returns HMAC-SHA-256 of the text of the value in hex, so that `7` and `"7"` still join. Null
 /// stays null, because a pseudonym for it would join all records that lack the field.
-fn hmac<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
+pub(super) fn hmac<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
     let key = key.as_str().filter(|key| !key.is_empty());
     let key = key.ok_or_else(|| Exception::fatal(HMAC_WITHOUT_KEY, &[]))?;
     if value.is_null() {

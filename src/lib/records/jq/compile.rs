@@ -1,5 +1,6 @@
 //! Resolves the names in a term, and reduces its syntax to the forms of [`Expr`].
 
+use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use jaq_core::load::lex::StrPart;
@@ -13,8 +14,8 @@ use super::messages::Quoting;
 use super::number::Number;
 use super::pattern::{Pattern, Search};
 use super::stack::StackBase;
-use super::syntax::Term;
-use super::value::Value;
+use super::syntax::{Term, TermId, items};
+use super::value::{Builtin, Value};
 
 static PRELUDE: LazyLock<Vec<Def>> = LazyLock::new(|| {
     jaq_core::load::parse(include_str!("prelude.jq"), |parser| parser.defs())
@@ -23,8 +24,22 @@ static PRELUDE: LazyLock<Vec<Def>> = LazyLock::new(|| {
 
 type Compiled<T = Expr> = Result<T, String>;
 
-pub(super) fn compile(term: &Term<'_>) -> Compiled<Program> {
+pub(super) type Substitutes = HashMap<TermId, Substitute>;
+
+/// What the compiler makes of a term instead.
+#[derive(Clone, Copy)]
+pub(super) enum Substitute {
+    /// Its outputs, or its input, first pass through a builtin.
+    Checked { check: Builtin, is_input: bool },
+    /// An edit changes nothing, and a path leads nowhere.
+    Omitted,
+    /// Its first output, or null if it fails or has none.
+    OrNull,
+}
+
+pub(super) fn compile<'s>(term: &Term<'s>, substitutes: &'s Substitutes) -> Compiled<Program> {
     let mut compiler = Compiler {
+        substitutes,
         scope: Vec::new(),
         functions: Vec::new(),
         prelude: Vec::new(),
@@ -35,6 +50,7 @@ pub(super) fn compile(term: &Term<'_>) -> Compiled<Program> {
 }
 
 struct Compiler<'s> {
+    substitutes: &'s Substitutes,
     scope: Vec<Name<'s>>,
     functions: Vec<Expr>,
     /// The functions of the prelude that are in use.
@@ -93,7 +109,10 @@ impl<'s> Compiler<'s> {
             Term::Path(base, path) => self.path(base, &path.0),
         };
         self.scope.truncate(scope_len);
-        compiled
+        match self.substitutes.get(&TermId::of(term)) {
+            Some(substitute) => compiled.map(|expr| substitute.apply(term, expr)),
+            None => compiled,
+        }
     }
 
     fn boxed(&mut self, term: &Term<'s>) -> Compiled<Box<Expr>> {
@@ -119,7 +138,13 @@ impl<'s> Compiler<'s> {
             Some((Name::Variable(_, Some(literal)), _)) => Ok(literal.clone().into()),
             Some((_, distance)) => Ok(Computation::Variable(distance).into()),
             None if wanted == "$ENV" => Ok(environment()),
-            None => Err(format!("undefined variable '{wanted}'")),
+            None if wanted.bytes().any(|byte| byte.is_ascii_lowercase()) => {
+                Err(format!("undefined variable '{wanted}'"))
+            }
+            None => Err(format!(
+                "undefined variable '{wanted}'; for the environment, write env.{}",
+                &wanted[1..]
+            )),
         }
     }
 
@@ -165,15 +190,9 @@ impl<'s> Compiler<'s> {
     }
 
     /// A long list must not make the compiler recurse.
-    fn comma(&mut self, mut term: &Term<'s>) -> Compiled {
-        let mut items = Vec::new();
-        while let Term::BinOp(rest, BinaryOp::Comma, last) = term {
-            items.push(self.term(last)?);
-            term = rest;
-        }
-        items.push(self.term(term)?);
-        items.reverse();
-        Ok(Kind::Comma(items).into())
+    fn comma(&mut self, term: &Term<'s>) -> Compiled {
+        let compiled = items(term).into_iter().map(|item| self.term(item));
+        Ok(Kind::Comma(compiled.collect::<Compiled<_>>()?).into())
     }
 
     fn operation(
@@ -375,6 +394,39 @@ impl<'s> Compiler<'s> {
     }
 }
 
+impl Substitute {
+    fn apply(self, term: &Term<'_>, expr: Expr) -> Expr {
+        let is_edit = matches!(
+            term,
+            Term::Call("del", _)
+                | Term::BinOp(
+                    _,
+                    BinaryOp::Assign
+                        | BinaryOp::Update
+                        | BinaryOp::UpdateMath(_)
+                        | BinaryOp::UpdateAlt,
+                    _
+                )
+        );
+        match self {
+            Substitute::Checked { check, is_input } => {
+                let check = Expr::from(Computation::Builtin(check, Vec::new()));
+                if is_input { check.pipe(expr) } else { expr.pipe(check) }
+            }
+            Substitute::Omitted if is_edit => Kind::Identity.into(),
+            Substitute::Omitted => Kind::Empty.into(),
+            Substitute::OrNull => {
+                let tried = Kind::Try { body: expr.into(), handler: Box::new(Kind::Empty.into()) };
+                first(Kind::Comma(vec![tried.into(), Literal::Null.into()]).into())
+            }
+        }
+    }
+}
+
+fn first(body: Expr) -> Expr {
+    Kind::Limit { count: Box::new(Literal::Integer(1).into()), body: body.into() }.into()
+}
+
 /// Compiles a call of a function that is not written in jq.
 fn primitive(name: &str, mut arguments: Vec<Expr>) -> Compiled {
     if let Some(search) = Search::named(name, arguments.len()) {
@@ -400,9 +452,8 @@ fn primitive(name: &str, mut arguments: Vec<Expr>) -> Compiled {
             let items = Expr::from(Kind::Iterate { is_optional: false });
             Computation::Array(items.pipe(*next()).into()).into()
         }
-        ("first", 1) => {
-            Kind::Limit { count: Box::new(Literal::Integer(1).into()), body: next() }.into()
-        }
+        ("first", 1) => first(*next()),
+        ("hmac", 1) => Computation::Hmac(next()).into(),
         ("limit", 2) => Kind::Limit { count: next(), body: next() }.into(),
         ("getpath", 1) => Kind::GetPath(next()).into(),
         ("path", 1) => Computation::Path(next()).into(),

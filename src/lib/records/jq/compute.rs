@@ -4,15 +4,18 @@ use std::mem::take;
 
 use jaq_core::ops::Math;
 
+use super::builtins::hmac;
 use super::eval::{Env, Evaluator, is_single, variable};
 use super::expr::{Assignment, Binder, Computation, Expr, PatternSource};
+use super::headers;
 use super::interrupt::Steps;
+use super::memory::{self, Charge};
 use super::operators::{calculate, test};
 use super::paths;
 use super::pattern::{Pattern, Search};
 use super::text::Text;
 use super::value::exception::{Emit, Exception, Flow, Outcome};
-use super::value::{ITEMS_MAX, Items, Members, Value, too_large};
+use super::value::{Items, Members, Value};
 
 impl<'a> Evaluator<'a> {
     pub fn compute(
@@ -52,6 +55,16 @@ impl<'a> Evaluator<'a> {
                     emit(builtin(input, values)?.within_limits()?)
                 })
             }
+            Computation::Hmac(key) => self.with(key, env, input, &mut |input, key| {
+                let pseudonym = hmac(&input, &key)?;
+                if let Value::String(text) = input {
+                    let mut hashed = self.hashed.borrow_mut();
+                    if hashed.last() != Some(&text) {
+                        hashed.push(text);
+                    }
+                }
+                emit(pseudonym.within_limits()?)
+            }),
             Computation::Range(start, end) => self.with(start, env, input, &mut |input, start| {
                 self.run(end, env, input, &mut |end| range(start.clone(), &end, &self.steps, emit))
             }),
@@ -112,7 +125,7 @@ impl<'a> Evaluator<'a> {
         let mut items = Items::default();
         self.run(expr, env, input, &mut |item| {
             items.push(item);
-            items.check_len()
+            memory::check()
         })?;
         Ok(items)
     }
@@ -126,9 +139,7 @@ impl<'a> Evaluator<'a> {
         emit: Emit<'_, 'a>,
     ) -> Flow<'a> {
         while let Some((name, value)) = rest.split_off_first() {
-            if self.is_kept_value(input, name.literal_text()) {
-                members.insert(Text::Borrowed("value"), Value::Null)?;
-            } else if is_single(name, env) && is_single(value, env) {
+            if is_single(name, env) && is_single(value, env) {
                 let Some(name) = self.peek(name, env, input)? else { return Ok(()) };
                 let Some(value) = self.peek(value, env, input)? else { return Ok(()) };
                 members.insert(name.as_name()?, value)?;
@@ -152,9 +163,11 @@ impl<'a> Evaluator<'a> {
         input: &Value<'a>,
     ) -> Outcome<'a, Vec<Vec<Value<'a>>>> {
         let mut paths = Vec::new();
+        let mut charge = Charge::default();
         self.paths(target, env, input, &mut |path| {
+            charge.add((path.capacity() + 2) * size_of::<Value<'_>>());
             paths.push(path);
-            if paths.len() > ITEMS_MAX { Err(too_large()) } else { Ok(()) }
+            memory::check()
         })?;
         Ok(paths)
     }
@@ -168,13 +181,6 @@ impl<'a> Evaluator<'a> {
         input: Value<'a>,
         emit: Emit<'_, 'a>,
     ) -> Flow<'a> {
-        // The operand would fail on the missing value.
-        if self.keeps_tombstone
-            && input.is_record()
-            && self.all_paths(target, env, &input)?.is_empty()
-        {
-            return emit(input);
-        }
         self.with(operand, env, input, &mut |mut whole, operand| {
             for path in self.all_paths(target, env, &whole)? {
                 let new = match assignment {
@@ -209,7 +215,7 @@ impl<'a> Evaluator<'a> {
                 Ok(())
             })?;
             match first {
-                Some(Value::Null) if self.keeps_null_parent(&whole, &path)? => {}
+                Some(Value::Null) if self.stays_absent(&whole, &path)? => {}
                 Some(new) => whole = paths::set(whole, &path, new)?,
                 None => deleted.push(path),
             }
@@ -217,12 +223,18 @@ impl<'a> Evaluator<'a> {
         paths::delete(whole, deleted)
     }
 
-    /// Returns whether `path` is below a null in the value under `--map`. jq would create an object
-    /// just to hold a null, which is data that the source lacks and that its schema may forbid.
-    fn keeps_null_parent(&self, whole: &Value<'a>, path: &[Value<'a>]) -> Outcome<'a, bool> {
-        let Some((_, parent)) = path.split_last() else { return Ok(false) };
-        let is_in_value = !whole.is_record() || path[0].as_str() == Some("value");
-        Ok(self.edited_value.is_some() && is_in_value && paths::get(whole, parent)?.is_null())
+    /// Returns whether `--map` leaves out a null that an update gives for `path`. jq would create
+    /// the field and its parents, which the source lacks and its schema may forbid.
+    fn stays_absent(&self, whole: &Value<'a>, path: &[Value<'a>]) -> Outcome<'a, bool> {
+        let (Some(_), Some((last, parent))) = (self.edited_value, path.split_last()) else {
+            return Ok(false);
+        };
+        let parent = paths::get(whole, parent)?;
+        Ok(match (last.as_str(), headers::of(&parent)) {
+            (Some(name), Some(headers)) => headers::get(headers, name).is_none(),
+            (Some(name), None) => parent.member(name).is_none(),
+            (None, _) => parent.is_null(),
+        })
     }
 
     /// The state is the last output of the update, or null if it has none.

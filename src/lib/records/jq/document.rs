@@ -1,10 +1,16 @@
 //! An index of JSON text, from which values are built only when an expression reads them.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use super::text::Text;
 use crate::records::json::{self, Observer, Scanner, SyntaxError};
+
+/// A search among the children of a value is linear, unless the value has more entries than this
+/// and the document has had this many such searches.
+const LARGE_ENTRIES_MIN: u32 = 512;
+const LINEAR_SEARCHES_MAX: u32 = 16;
 
 /// Valid JSON and the position of each value in it.
 pub(super) struct Document<'a> {
@@ -13,6 +19,15 @@ pub(super) struct Document<'a> {
     entries: Entries,
     depth: usize,
     has_escapes: bool,
+    large_searches_count: Cell<u32>,
+    /// By the index of their parent's entry.
+    children: RefCell<BTreeMap<u32, Children>>,
+}
+
+/// The entries of the children of a large array or object.
+struct Children {
+    in_order: Vec<u32>,
+    by_name: HashMap<String, u32>,
 }
 
 #[derive(Clone, Copy)]
@@ -68,7 +83,14 @@ impl<'a> Document<'a> {
             return Err(SyntaxError::Expected("the end of the text"));
         }
         let has_escapes = scanner.has_escapes;
-        Ok(Document { text, entries: indexer.entries, depth: indexer.depth_max, has_escapes })
+        Ok(Document {
+            text,
+            entries: indexer.entries,
+            depth: indexer.depth_max,
+            has_escapes,
+            large_searches_count: Cell::new(0),
+            children: RefCell::default(),
+        })
     }
 
     pub fn root(&self) -> Node<'_> {
@@ -109,8 +131,46 @@ impl<'a> Node<'a> {
         })
     }
 
+    pub fn len(self) -> usize {
+        self.look_up(|children| children.in_order.len()).unwrap_or_else(|| self.children().count())
+    }
+
+    pub fn item(self, position: usize) -> Option<Node<'a>> {
+        match self.look_up(|children| children.in_order.get(position).copied()) {
+            Some(index) => Some(Node { index: index?, ..self }),
+            None => self.children().nth(position),
+        }
+    }
+
+    /// Returns `None` unless a table of the children pays.
+    #[inline]
+    fn look_up<T>(self, find: impl FnOnce(&Children) -> T) -> Option<T> {
+        if self.entry().next - self.index < LARGE_ENTRIES_MIN {
+            return None;
+        }
+        let count = &self.document.large_searches_count;
+        if count.get() < LINEAR_SEARCHES_MAX {
+            count.set(count.get() + 1);
+            return None;
+        }
+        let mut tables = self.document.children.borrow_mut();
+        Some(find(tables.entry(self.index).or_insert_with(|| self.table())))
+    }
+
+    #[cold]
+    fn table(self) -> Children {
+        let members = self.children().filter(|child| child.entry().name_end > 0);
+        Children {
+            in_order: self.children().map(|child| child.index).collect(),
+            by_name: members.map(|child| (child.name().to_string(), child.index)).collect(),
+        }
+    }
+
     /// Of two members with one name, the last counts.
     pub fn member(self, name: &str) -> Option<Node<'a>> {
+        if let Some(index) = self.look_up(|children| children.by_name.get(name).copied()) {
+            return Some(Node { index: index?, ..self });
+        }
         let has_name = |child: &Node<'a>| {
             let entry = child.entry();
             let written_len = (entry.name_end - entry.name_start) as usize - 2;

@@ -96,12 +96,16 @@ impl EditedRecord {
         let len = |edit: &Edit, old: Option<&[u8]>| match edit {
             Edit::Unchanged | Edit::Null => old.map_or(0, <[u8]>::len),
             Edit::Text(text) => text.len(),
-            Edit::Json(bytes) | Edit::Bytes(bytes) => bytes.len(),
+            Edit::Json(bytes) | Edit::Bytes(bytes) => bytes.capacity(),
         };
         let headers = self.headers.iter().flatten();
-        let headers_len: usize =
-            headers.map(|(name, value)| name.len() + value.as_ref().map_or(0, Vec::len)).sum();
-        size_of::<Self>()
+        let headers_len: usize = headers
+            .map(|(name, value)| {
+                size_of::<Header>() + name.len() + value.as_ref().map_or(0, Vec::len)
+            })
+            .sum();
+        // The list of results, and then that of the encoded records, grows by doubling.
+        4 * size_of::<Self>()
             + len(&self.key, record.key)
             + len(&self.value, record.value)
             + headers_len

@@ -1,24 +1,28 @@
 //! Evaluates the forms that can be paths. An expression passes each output to a callback, so that
 //! bindings live on the stack and a step allocates nothing.
 
-use super::expr::{Binder, Computation, Expr, Kind};
+use std::cell::RefCell;
+
+use super::expr::{Binder, Computation, Expr, Kind, Program};
+use super::headers;
 use super::interrupt::Steps;
 use super::operators::{equals, test};
 use super::paths;
 use super::stack::StackBase;
+use super::text::Text;
 use super::value::Value;
 use super::value::exception::{Emit, Exception, Flow, Outcome};
 
 pub(super) type Env<'s, 'a> = Option<&'s Scope<'s, 'a>>;
 
 pub(super) struct Evaluator<'a> {
-    pub functions: &'a [Expr],
+    pub program: &'a Program,
     pub stack: StackBase,
     pub steps: Steps,
-    /// Whether the record is a tombstone under `--map`. Its value then has no paths to edit.
-    pub keeps_tombstone: bool,
-    /// The value of the record under `--map`.
+    /// The value of the record under `--map`. That of a tombstone is empty.
     pub edited_value: Option<&'a [u8]>,
+    /// The strings that have gone through `hmac`.
+    pub hashed: RefCell<Vec<Text<'a>>>,
 }
 
 /// One binding, and those outside it.
@@ -106,7 +110,7 @@ impl<'a> Evaluator<'a> {
                 Kind::Parameter(distance) => (expr, env) = parameter(env, *distance),
                 Kind::Call { function, outer, arguments } if arguments.is_empty() => {
                     self.steps.take()?;
-                    expr = &self.functions[*function];
+                    expr = &self.program.functions[*function];
                     env = skip(env, *outer);
                 }
                 Kind::Compute(computation) => {
@@ -131,6 +135,14 @@ impl<'a> Evaluator<'a> {
             Kind::Index { base, key, is_optional } => {
                 self.with(key, env, input, &mut |input, key| {
                     self.run(base, env, input, &mut |item| match self.index(&item, &key) {
+                        // As in jq, a search such as `.. | .a?` finds nothing in an array.
+                        _ if *is_optional
+                            && key.as_str().is_some()
+                            && headers::of(item.value()).is_some()
+                            && !ends_in_name(base) =>
+                        {
+                            Ok(())
+                        }
                         Err(error) if *is_optional && error.is_catchable() && item.has_place() => {
                             if T::HAS_PATH && self.hides_field(base, item.value(), &key) {
                                 let template = "Cannot index %t with string \"%s\"; \
@@ -181,7 +193,7 @@ impl<'a> Evaluator<'a> {
                 self.limit(count.as_f64().ok_or_else(invalid)?, body, env, input, emit)
             }),
             Kind::Call { function, outer, arguments } => self.call(
-                &self.functions[*function],
+                &self.program.functions[*function],
                 arguments,
                 env,
                 skip(env, *outer),
@@ -247,6 +259,9 @@ impl<'a> Evaluator<'a> {
                 let Some(right) = self.peek(right, env, input)? else { return Ok(None) };
                 let Some(left) = self.peek(left, env, input)? else { return Ok(None) };
                 Ok(Some(Value::Bool(test(&left, *operator, &right)?)))
+            }
+            Kind::Compute(Computation::Builtin(builtin, arguments)) if arguments.is_empty() => {
+                builtin(input.clone(), &[])?.within_limits().map(Some)
             }
             Kind::Compute(Computation::Builtin(builtin, arguments)) if arguments.len() == 1 => {
                 let Some(argument) = self.peek(&arguments[0], env, input)? else { return Ok(None) };
@@ -345,9 +360,6 @@ impl<'a> Evaluator<'a> {
 
     #[inline]
     fn index<T: Item<'a>>(&self, item: &T, key: &Value<'a>) -> Outcome<'a, Option<T>> {
-        if T::HAS_PATH && self.is_kept_value(item.value(), key.as_str()) {
-            return Ok(None);
-        }
         if !item.has_place() {
             let template = "Invalid path expression near attempt to access element %j of %j";
             return Err(Exception::error(template, &[key, item.value()]));
@@ -365,11 +377,6 @@ impl<'a> Evaluator<'a> {
             None => is_named && parent.is_container(),
         };
         can_hide && key.as_str().is_some()
-    }
-
-    /// Returns whether this member is the value of a tombstone that stays one.
-    pub fn is_kept_value(&self, object: &Value<'a>, name: Option<&str>) -> bool {
-        self.keeps_tombstone && object.is_record() && name == Some("value")
     }
 
     fn descend<T: Item<'a>>(&self, item: T, emit: Emit<'_, 'a, T>) -> Flow<'a> {

@@ -75,6 +75,8 @@ pub(super) enum Computation {
     Calculate(Box<Expr>, Math, Box<Expr>),
     Compare(Box<Expr>, Cmp, Box<Expr>),
     Builtin(Builtin, Vec<Expr>),
+    /// With its key.
+    Hmac(Box<Expr>),
     Range(Box<Expr>, Box<Expr>),
     Path(Box<Expr>),
     Delete(Box<Expr>),
@@ -216,7 +218,9 @@ impl Computation {
                 a.is_single && b.is_single
             }
             Computation::Builtin(_, arguments) => all_single(arguments),
-            Computation::Path(inner) | Computation::Assign(_, _, inner) => inner.is_single,
+            Computation::Path(inner)
+            | Computation::Hmac(inner)
+            | Computation::Assign(_, _, inner) => inner.is_single,
             Computation::Fold { init, extract, .. } => init.is_single && extract.is_none(),
             Computation::Search { search, pattern, .. } => {
                 *search == Search::Test && matches!(pattern, PatternSource::Constant(_))

@@ -6,10 +6,11 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use super::document::Document;
-use super::value::{Guard, LazyObject, Object, Value};
+use super::value::{Guard, Items, LazyObject, Object, Value};
 use crate::records::json;
 use crate::records::jsonl::{self, Embed};
 use crate::records::record::{HeaderView, RecordView};
+use crate::schema::Declaration;
 
 /// The members that a record can have.
 pub(super) const MEMBERS: &[&str] = &[
@@ -27,10 +28,18 @@ pub(super) const MEMBERS: &[&str] = &[
     "headers",
 ];
 
+/// The members that a header can have.
+pub(super) const HEADER_MEMBERS: &[&str] = &["name", "name_b64", "value", "value_b64"];
+
+/// Returns what the schema of a record says about a field. The path starts with `key` or `value`,
+/// and has no steps for arrays.
+pub type Declares<'a> = &'a dyn Fn(&[&str]) -> Declaration;
+
 /// A record for several expressions, which parse its key and value at most once between them.
 pub struct JqInput<'a> {
     record: RecordView<'a>,
     embed: Embed,
+    schema: Option<Declares<'a>>,
     key: OnceCell<Content<'a>>,
     value: OnceCell<Content<'a>>,
 }
@@ -46,7 +55,32 @@ enum Content<'a> {
 impl<'a> JqInput<'a> {
     /// Does no work until an expression reads the record.
     pub fn new(record: &RecordView<'a>, embed: Embed) -> JqInput<'a> {
-        JqInput { record: *record, embed, key: OnceCell::new(), value: OnceCell::new() }
+        JqInput {
+            record: *record,
+            embed,
+            schema: None,
+            key: OnceCell::new(),
+            value: OnceCell::new(),
+        }
+    }
+
+    /// Lets the checks of names consult the record's schemas.
+    pub fn with_schema(self, declares: Declares<'a>) -> JqInput<'a> {
+        JqInput { schema: Some(declares), ..self }
+    }
+
+    pub(super) fn declares(&self, path: &[&str]) -> Declaration {
+        self.schema.map_or(Declaration::Unknown, |declares| declares(path))
+    }
+
+    /// Returns the record as an object that has no errors for binary data.
+    pub(super) fn unguarded(&self) -> Value<'_> {
+        Value::Object(Object::Lazy(self, Guard::default()))
+    }
+
+    /// Returns the bytes of the value if an expression sees them as JSON, provided that they are.
+    pub(super) fn embedded_value(&self) -> Option<&'a [u8]> {
+        if self.embed.includes_value() { self.record.value } else { None }
     }
 
     pub(super) fn record(&self) -> &RecordView<'a> {
@@ -54,8 +88,7 @@ impl<'a> JqInput<'a> {
     }
 
     fn key(&self) -> &Content<'a> {
-        let is_embedded = matches!(self.embed, Embed::Key | Embed::Both);
-        self.key.get_or_init(|| Content::of(self.record.key, is_embedded))
+        self.key.get_or_init(|| Content::of(self.record.key, self.embed.includes_key()))
     }
 
     fn value(&self) -> &Content<'a> {
@@ -84,10 +117,12 @@ impl LazyObject for JqInput<'_> {
             "leader_epoch" => i64::from(record.batch.leader_epoch).into(),
             "control" if record.batch.control => Value::Bool(true),
             "headers" => {
-                let headers = record.headers.iter();
-                headers
-                    .map(|header| Value::Object(Object::Lazy(header, Guard::default())))
-                    .collect()
+                let mut items = Items::default();
+                items.are_headers = true;
+                for header in record.headers {
+                    items.push(Value::Object(Object::Lazy(header, Guard::default())));
+                }
+                items.into()
             }
             _ => return None,
         })
@@ -96,7 +131,7 @@ impl LazyObject for JqInput<'_> {
 
 impl LazyObject for HeaderView<'_> {
     fn names(&self) -> &'static [&'static str] {
-        &["name", "name_b64", "value", "value_b64"]
+        HEADER_MEMBERS
     }
 
     fn member(&self, name: &str) -> Option<Value<'_>> {

@@ -30,6 +30,7 @@ impl<'a> Exception<'a> {
             Exception::Raised(value) if quoting.allows(value) => write::preview(value, 256),
             Exception::Raised(_) => "the expression called error".to_owned(),
             Exception::Unreadable(member) => format!("the {member} is not UTF-8"),
+            Exception::Unmasked(message) => return message.to_string(),
             Exception::Break(_) | Exception::Stop => "break without a label".to_owned(),
         };
         excerpt(text.as_bytes())

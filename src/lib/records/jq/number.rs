@@ -7,9 +7,7 @@ use jaq_core::ops::Math;
 use num_bigint::{BigInt, Sign};
 
 use super::text::Text;
-
-/// Longer integers are computed as floats, which bounds the cost of an operation.
-const EXACT_DIGITS_MAX: usize = 1000;
+use crate::schema::{DIGITS_MAX, Decimal};
 
 #[derive(Clone)]
 pub(super) enum Number<'a> {
@@ -17,13 +15,6 @@ pub(super) enum Number<'a> {
     Float(f64),
     /// Any other JSON number. It keeps its digits until it is computed with.
     Literal(Text<'a>),
-}
-
-/// The number `digits × 10^exponent`. `digits` has no leading zeros.
-struct Decimal {
-    is_negative: bool,
-    digits: String,
-    exponent: i64,
 }
 
 impl<'a> Number<'a> {
@@ -52,8 +43,8 @@ impl<'a> Number<'a> {
             return Some(Number::Integer(integer));
         }
         let float = text.parse().ok()?;
-        Some(match Decimal::parse(text) {
-            Some(decimal) => Number::of_owned_json(decimal.to_json()),
+        Some(match scientific(text) {
+            Some(json) => Number::of_owned_json(json),
             None => Number::Float(float),
         })
     }
@@ -78,7 +69,7 @@ impl<'a> Number<'a> {
             Number::Integer(_) => true,
             Number::Float(_) => false,
             Number::Literal(text) => {
-                text.len() <= EXACT_DIGITS_MAX && !text.contains(['.', 'e', 'E']) && **text != *"-0"
+                text.len() <= DIGITS_MAX && !text.contains(['.', 'e', 'E']) && **text != *"-0"
             }
         }
     }
@@ -164,10 +155,7 @@ impl<'a> Number<'a> {
             None => b.is_nan().cmp(&a.is_nan()),
             Some(Ordering::Equal) => {
                 let decimal = |number: &Number<'_>| Decimal::parse(&number.as_written());
-                match (decimal(self), decimal(other)) {
-                    (Some(a), Some(b)) => a.compare(&b),
-                    (a, b) => a.is_some().cmp(&b.is_some()),
-                }
+                decimal(self).cmp(&decimal(other))
             }
             Some(ordering) => ordering,
         }
@@ -186,82 +174,48 @@ impl<'a> Number<'a> {
     pub fn to_json(&self) -> Cow<'_, str> {
         if let Number::Literal(text) = self
             && (text.contains(['e', 'E']) || text.trim_start_matches('-').starts_with("0.000000"))
-            && let Some(decimal) = Decimal::parse(text)
+            && let Some(json) = scientific(text)
         {
-            return decimal.to_json().into();
+            return json.into();
         }
         self.as_written()
     }
 }
 
-impl Decimal {
-    /// `text` is valid as a float. Returns `None` for NaN, infinity and absurd exponents.
-    fn parse(text: &str) -> Option<Decimal> {
-        let unsigned = text.trim_start_matches(['-', '+']);
-        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
-        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        if !whole.bytes().all(|byte| byte.is_ascii_digit()) {
-            return None;
-        }
-        Some(Decimal {
-            is_negative: text.starts_with('-'),
-            digits: [whole, fraction].concat().trim_start_matches('0').to_owned(),
-            exponent: i64::from(exponent.parse::<i32>().ok()?) - fraction.len() as i64,
-        })
-    }
-
-    fn compare(&self, other: &Decimal) -> Ordering {
-        let sign = |decimal: &Decimal| match (decimal.digits.is_empty(), decimal.is_negative) {
-            (true, _) => 0,
-            (false, true) => -1,
-            (false, false) => 1,
-        };
-        let magnitude = self.point().cmp(&other.point());
-        let magnitude = magnitude.then_with(|| {
-            self.digits.trim_end_matches('0').cmp(other.digits.trim_end_matches('0'))
-        });
-        match (sign(self), sign(other)) {
-            (1, 1) => magnitude,
-            (-1, -1) => magnitude.reverse(),
-            (a, b) => a.cmp(&b),
-        }
-    }
-
-    /// Returns the position of the decimal point, counted from the first digit.
-    fn point(&self) -> i64 {
-        self.digits.len().max(1) as i64 + self.exponent
-    }
-
-    /// The "to-scientific-string" conversion of the General Decimal Arithmetic specification.
-    fn to_json(&self) -> String {
-        if self.exponent <= 0 && self.point() > -6 {
-            self.with_point_at(self.point())
-        } else {
-            format!("{}E{:+}", self.with_point_at(1), self.point() - 1)
-        }
-    }
-
-    fn with_point_at(&self, point: i64) -> String {
-        let sign = if self.is_negative { "-" } else { "" };
-        let digits = if self.digits.is_empty() { "0" } else { &self.digits };
-        let distance = point.unsigned_abs() as usize;
-        if point <= 0 {
-            format!("{sign}0.{}{digits}", "0".repeat(distance))
-        } else if distance >= digits.len() {
-            format!("{sign}{digits}{}", "0".repeat(distance - digits.len()))
-        } else {
-            format!("{sign}{}.{}", &digits[..distance], &digits[distance..])
-        }
-    }
+/// The "to-scientific-string" conversion of the General Decimal Arithmetic specification. Returns
+/// `None` for NaN, infinity and absurd numbers.
+fn scientific(text: &str) -> Option<String> {
+    let decimal = Decimal::parse(text)?;
+    let is_negative = text.starts_with('-');
+    Some(if decimal.scale() >= 0 && decimal.point() > -6 {
+        with_point_at(is_negative, &decimal, decimal.point())
+    } else {
+        format!("{}E{:+}", with_point_at(is_negative, &decimal, 1), decimal.point() - 1)
+    })
 }
 
 fn float_to_json(float: f64) -> String {
     let Some(decimal) = Decimal::parse(&format!("{:e}", float.clamp(f64::MIN, f64::MAX))) else {
         return "null".to_owned();
     };
-    if decimal.point() > -4 && decimal.exponent <= 15 {
-        decimal.with_point_at(decimal.point())
+    let is_negative = float.is_sign_negative();
+    if decimal.point() > -4 && decimal.scale() >= -15 {
+        with_point_at(is_negative, &decimal, decimal.point())
     } else {
-        format!("{}e{:+03}", decimal.with_point_at(1), decimal.point() - 1)
+        format!("{}e{:+03}", with_point_at(is_negative, &decimal, 1), decimal.point() - 1)
+    }
+}
+
+/// The sign is separate, because jq keeps that of zero.
+fn with_point_at(is_negative: bool, decimal: &Decimal, point: i64) -> String {
+    let sign = if is_negative { "-" } else { "" };
+    let digits = decimal.digits();
+    let distance = point.unsigned_abs() as usize;
+    if point <= 0 {
+        format!("{sign}0.{}{digits}", "0".repeat(distance))
+    } else if distance >= digits.len() {
+        format!("{sign}{digits}{}", "0".repeat(distance - digits.len()))
+    } else {
+        format!("{sign}{}.{}", &digits[..distance], &digits[distance..])
     }
 }

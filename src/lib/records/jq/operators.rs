@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 
 use jaq_core::ops::{Cmp, Math};
 
+use super::memory::{BYTES_MAX, too_large};
 use super::number::Number;
 use super::text::Text;
 use super::value::exception::{Exception, Outcome};
-use super::value::{BYTES_MAX, Object, Value, too_large};
+use super::value::{Object, Value};
 
 pub(super) fn calculate<'a>(left: Value<'a>, operator: Math, right: &Value<'a>) -> Outcome<'a> {
     let result = match (left, operator, right) {

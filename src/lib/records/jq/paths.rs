@@ -3,9 +3,11 @@
 use std::ops::Range;
 
 use super::document::Node;
+use super::headers;
+use super::memory::too_large;
 use super::operators::{compare_totally, equals};
 use super::value::exception::{Exception, Outcome};
-use super::value::{DEPTH_MAX, ITEMS_MAX, Items, Members, Object, Value, too_deep, too_large};
+use super::value::{DEPTH_MAX, ITEMS_MAX, Items, Members, Object, Value, too_deep};
 
 /// `.[key]`. The key of a slice is an object with `start` and `end`.
 pub(super) fn index<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
@@ -36,6 +38,9 @@ pub(super) fn index<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
             let found =
                 items.windows(wanted.len()).enumerate().filter(|(_, window)| matches(window));
             Ok(found.map(|(at, _)| Value::count(at)).collect())
+        }
+        (_, Value::String(name)) if let Some(headers) = headers::of(value) => {
+            Ok(headers::get(headers, name).unwrap_or_default())
         }
         (_, Value::String(_)) => {
             Err(Exception::error("Cannot index %t with string \"%s\"", &[value, key]))
@@ -148,6 +153,12 @@ fn update<'a>(
             let old = if is_null { Value::Null } else { items[range.clone()].to_vec().into() };
             splice(&items, range, &change(old)?)?
         }
+        (_, Value::String(name)) if headers::of(&value).is_some() => {
+            let mut items = into_items(value);
+            let old = headers::get(&items, name).unwrap_or_default();
+            headers::set(&mut items, key, change(old)?);
+            items.into()
+        }
         _ => return Err(update_error(&value, key)),
     };
     updated.within_limits()
@@ -230,6 +241,12 @@ fn delete_children<'a>(value: Value<'a>, keys: &[&Value<'a>]) -> Outcome<'a> {
             let mut flags = vec![false; items.len()];
             for key in keys {
                 let range = match key {
+                    Value::String(name) if items.are_headers => {
+                        for (flag, header) in flags.iter_mut().zip(items.iter()) {
+                            *flag |= headers::has_name(header, name);
+                        }
+                        continue;
+                    }
                     Value::Number(number) => {
                         position(number.to_f64(), || items.len()).map_or(0..0, |at| at..at + 1)
                     }

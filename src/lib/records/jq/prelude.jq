@@ -33,6 +33,10 @@ def last(f): reduce f as $output (null; $output);
 def nth($index; f):
   if $index < 0 then error("nth doesn't support negative indices") end
   | first(foreach f as $output (-1; . + 1; select(. >= $index) | $output));
+def skip($count; f):
+  if $count < 0 then error("skip doesn't support negative count") end
+  | foreach f as $output ($count; . - 1; select(. < 0) | $output);
+def add(f): reduce f as $output (null; . + $output);
 def isempty(f): first((f | false), true);
 def any(f; test): first((f | select(test) | true), false);
 def all(f; test): first((f | select(test | not) | false), true);
@@ -68,6 +72,7 @@ def combinations:
     if length == ($rows | length) then . else (. + ($rows[length][] | [.])) | extend($rows) end;
   . as $rows | [] | extend($rows);
 def combinations(count): . as $row | [range(count) | $row] | combinations;
+def trimstr($affix): ltrimstr($affix) | rtrimstr($affix);
 def split($pattern; flags): [splits($pattern; flags)];
 
 def map_values(f): .[] |= f;
@@ -102,6 +107,6 @@ def truncate_stream(events):
   . as $depth | null | events | select((.[0] | length) > $depth) | .[0] |= .[$depth:];
 
 def todate: strftime("%Y-%m-%dT%H:%M:%SZ");
-def fromdate: strptime("%Y-%m-%dT%H:%M:%SZ") | mktime;
+def fromdate: _iso8601 // (strptime("%Y-%m-%dT%H:%M:%SZ") | mktime);
 def todateiso8601: todate;
 def fromdateiso8601: fromdate;

@@ -3,8 +3,8 @@
 
 use jaq_core::load::parse::BinaryOp;
 
-use super::demand::Demand;
 use super::syntax::Term;
+use super::usage::{Usage, includes};
 
 /// Relaxes the places at which an edit drops a record. Returns whether there were any.
 pub(super) fn edit(term: &mut Term<'_>) -> bool {
@@ -56,8 +56,8 @@ pub(super) fn condition(term: &mut Term<'_>) -> bool {
 
 /// Returns whether a condition depends on the key or the position, and on no other part.
 fn is_on_position(term: &Term<'_>) -> bool {
-    let demand = Demand::of_expression(term, &Demand::TYPE_ONLY);
-    let includes_any = |members: &[&str]| members.iter().any(|member| demand.includes(member));
+    let fields = Usage::of(term).decided_by;
+    let includes_any = |members: &[&str]| members.iter().any(|member| includes(&fields, member));
     includes_any(&["key", "topic", "partition", "offset", "timestamp"])
         && !includes_any(&["value", "headers"])
 }

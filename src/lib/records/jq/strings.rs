@@ -3,14 +3,15 @@
 use base64::Engine;
 use base64::engine::general_purpose::{GeneralPurpose, NO_PAD, STANDARD};
 use jaq_core::ops::Math;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use super::document::Document;
+use super::memory::{BYTES_MAX, too_large};
 use super::number::Number;
 use super::operators::{calculate, split};
 use super::text::Text;
 use super::value::exception::{Exception, Outcome};
-use super::value::{BYTES_MAX, Builtin, Value, too_large};
+use super::value::{Builtin, Value};
 use super::write::{to_json, to_text};
 
 pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
@@ -21,6 +22,11 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
         ("tojson" | "@json", 0) => |input, _| to_json(&input).map(Value::from),
         ("fromjson", 0) => |input, _| from_json(&input),
         ("tonumber", 0) => |input, _| to_number(input),
+        ("toboolean", 0) => |input, _| match (&input, input.as_str()) {
+            (Value::Bool(_), _) => Ok(input),
+            (_, Some(text @ ("true" | "false"))) => Ok(Value::Bool(text == "true")),
+            _ => Err(Exception::error("%v cannot be parsed as a boolean", &[&input])),
+        },
         ("utf8bytelength", 0) => |input, _| {
             Ok(Value::count(text(&input, "%v only strings have UTF-8 byte length")?.len()))
         },
@@ -63,6 +69,7 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
                 &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
             Ok(utf8_percent_encode(&to_text(&input)?, RESERVED).to_string().into())
         },
+        ("@urid", 0) => |input, _| decode_uri(to_text(&input)?),
         ("@csv", 0) => |input, _| {
             row(&input, ",", "%v cannot be csv-formatted, only array", |cell| {
                 format!("\"{}\"", escape(cell, &[('"', "\"\"")]))
@@ -106,6 +113,11 @@ pub(super) fn from_json<'a>(value: &Value<'a>) -> Outcome<'a> {
     let text = text(value, "%v only strings can be parsed")?;
     if let Some(number) = Number::parse(text.trim_ascii()) {
         return Ok(Value::Number(number));
+    }
+    // Each value takes an entry of the document, and then its own memory.
+    let values_count = memchr::memchr3_iter(b',', b'[', b'{', text.as_bytes()).count();
+    if values_count > BYTES_MAX / size_of::<Value<'_>>() / 2 {
+        return Err(too_large());
     }
     match Document::parse(text) {
         Ok(document) => Ok(detached(&document.root().value())),
@@ -185,6 +197,10 @@ fn indices<'a>(value: &Value<'a>, wanted: &Value<'a>) -> Outcome<'a> {
 fn escape(text: &str, replacements: &[(char, &str)]) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
+        // The evaluation fails on a string of this size.
+        if escaped.len() > BYTES_MAX {
+            break;
+        }
         match replacements.iter().find(|(special, _)| *special == c) {
             Some((_, replacement)) => escaped.push_str(replacement),
             None if c == '\0' => escaped.push_str("\\0"),
@@ -238,6 +254,16 @@ fn join_cells<'a>(
         }
     }
     Ok(line.into())
+}
+
+fn decode_uri(text: Text<'_>) -> Outcome<'_> {
+    let is_escape = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    match percent_decode_str(&text).decode_utf8() {
+        Ok(decoded) if text.split('%').skip(1).all(is_escape) => Ok(decoded.into_owned().into()),
+        _ => {
+            Err(Exception::error("%v is not a valid uri encoding", &[&Value::String(text.clone())]))
+        }
+    }
 }
 
 /// Padding is optional, and ends the data.

@@ -1,11 +1,22 @@
 //! Parses an expression with jaq's parser.
 
 use jaq_core::load::lex::{StrPart, Tok, Token};
+use jaq_core::load::parse::BinaryOp;
 use jaq_core::load::{Lexer, Parser};
 
 pub(super) type Term<'a> = jaq_core::load::parse::Term<&'a str>;
 
-/// The parser and the analyses of a term are recursive, so the size of a term is limited.
+/// Identifies one term of a syntax tree, as long as that is neither changed nor moved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct TermId(usize);
+
+impl TermId {
+    pub fn of(term: &Term<'_>) -> TermId {
+        TermId(std::ptr::from_ref(term).addr())
+    }
+}
+
+/// The parser and the walk of a term are recursive, so the size of a term is limited.
 const NESTING_MAX: usize = 48;
 const TOKENS_MAX: usize = 4096;
 
@@ -22,6 +33,7 @@ pub(super) fn parse(code: &str) -> Result<Term<'_>, String> {
     if let Some(Token("import" | "include" | "module", _)) = tokens.first() {
         return Err("modules are not supported".to_owned());
     }
+    join_fractions(&mut tokens, code);
     prepare(&mut tokens, 0, &mut 0)?;
     Parser::new(&tokens).parse(|parser| parser.term()).map_err(|errors| {
         let Some((expected, found)) = errors.first() else { return String::new() };
@@ -34,6 +46,44 @@ pub(super) fn literal_text<'a>(term: &Term<'a>) -> Option<&'a str> {
     let Term::Str(None, parts) = term else { return None };
     let [StrPart::Str(text)] = parts.as_slice() else { return None };
     Some(text)
+}
+
+/// Splits a term at its commas.
+pub(super) fn items<'t, 'a>(mut term: &'t Term<'a>) -> Vec<&'t Term<'a>> {
+    let mut items = Vec::new();
+    while let Term::BinOp(rest, BinaryOp::Comma, last) = term {
+        items.push(&**last);
+        term = rest;
+    }
+    items.push(term);
+    items.reverse();
+    items
+}
+
+/// Makes one number of `.5`, which the lexer splits after the dot.
+fn join_fractions<'a>(tokens: &mut Vec<Token<&'a str>>, code: &'a str) {
+    let start_of = |text: &str| text.as_ptr().addr().wrapping_sub(code.as_ptr().addr());
+    tokens.dedup_by(|Token(digits, kind), dot| {
+        let is_fraction =
+            dot.0 == "." && matches!(kind, Tok::Num) && start_of(digits) == start_of(dot.0) + 1;
+        if is_fraction {
+            *dot = Token(&code[start_of(dot.0)..][..=digits.len()], Tok::Num);
+        }
+        is_fraction
+    });
+    for Token(_, kind) in tokens {
+        match kind {
+            Tok::Block(inner) => join_fractions(inner, code),
+            Tok::Str(parts) => {
+                for part in parts {
+                    if let StrPart::Term(Token(_, Tok::Block(inner))) = part {
+                        join_fractions(inner, code);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Checks the limits, and turns `(X) as` into `(X | .) as`. The parser drops parentheses, but the

@@ -1,8 +1,8 @@
 //! Checks results against those of jq 1.7.1, and the rules for binary data, edits and limits.
 
 use super::*;
-use crate::records::jsonl;
-use crate::records::record::{BatchMetadata, HeaderView, LogOffsets};
+use crate::records::jsonl::{self, Embed};
+use crate::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 
 const HEADERS: &[HeaderView<'static>] = &[
     HeaderView { name: b"source", value: Some(b"web") },
@@ -30,14 +30,15 @@ fn filter(code: &str) -> JqFilter {
 
 /// Returns the results, separated by spaces.
 fn run(code: &str, value: &[u8]) -> Result<String, JqError> {
-    let results = filter(code).run(&record(Some(value)), Embed::Value)?;
+    let results = filter(code).run(&JqInput::new(&record(Some(value)), Embed::Value))?;
     let texts: Vec<_> =
         results.iter().map(|result| String::from_utf8_lossy(result.json())).collect();
     Ok(texts.join(" "))
 }
 
 fn edit(code: &str, value: Option<&[u8]>) -> Result<Vec<EditedRecord>, JqError> {
-    filter(code).edit(&JqInput::new(&record(value), Embed::Value))
+    let filter = JqFilter::parse_edit(code).unwrap_or_else(|error| panic!("{}", error.message));
+    filter.edit(&JqInput::new(&record(value), Embed::Value))
 }
 
 fn unchanged() -> EditedRecord {
@@ -114,6 +115,24 @@ fn parsed_values_print_as_in_jq() {
 #[test]
 fn a_header_is_read_by_name() {
     assert_eq!(run("(.headers | from_entries).source", b"").as_deref(), Ok("\"web\""));
+    let code = r#".headers | .source, .["none"], has("source", "none"), .trace != null"#;
+    assert_eq!(run(code, b"").as_deref(), Ok("\"web\" null true false true"));
+    // As in jq, a search finds nothing in an array.
+    assert_eq!(run("[.headers | .. | .source?]", b"").as_deref(), Ok("[null,null]"));
+}
+
+#[test]
+fn a_header_is_edited_by_name() {
+    let header = |name: &str, value: &[u8]| (name.as_bytes().to_vec(), Some(value.to_vec()));
+    for (code, expected) in [
+        ("del(.headers.trace)", vec![header("source", b"web")]),
+        (r#"del(.headers.trace) | .headers.source += "2""#, vec![header("source", b"web2")]),
+        (r#"del(.headers["source", "trace"]) | .headers.n = 1"#, vec![header("n", b"1")]),
+        (r#"del(.headers["source", "trace"]) | .headers.n |= hmac("k")"#, vec![]),
+    ] {
+        let expected = EditedRecord { headers: Some(expected), ..unchanged() };
+        assert_eq!(edit(code, Some(b"1")), Ok(vec![expected]), "{code}");
+    }
 }
 
 #[test]
@@ -145,7 +164,7 @@ fn binary_data_is_unreadable_by_any_route() {
     }
 
     let lenient = filter("del(.value.email)").lenient();
-    assert!(lenient.run(&record(Some(b"\xff")), Embed::Value).is_ok());
+    assert!(lenient.run(&JqInput::new(&record(Some(b"\xff")), Embed::Value)).is_ok());
     assert_fails(lenient.edit(&JqInput::new(&record(Some(b"\xff")), Embed::Value)), "not UTF-8");
 }
 
@@ -169,7 +188,9 @@ fn an_expression_says_what_must_be_decoded() {
 #[test]
 fn a_selection_must_not_reshape() {
     let record = record(Some(br#"{"id":1,"email":"a@b","user":{"id":2}}"#));
-    let selects = |code| filter(code).selects(&record, Embed::Value).map_err(|error| error.kind);
+    let selects = |code| {
+        filter(code).selects(&JqInput::new(&record, Embed::Value)).map_err(|error| error.kind)
+    };
     for code in [".", "select(.value.id == 1)", ".value.email", ".value.user", ".headers", "1"] {
         assert_eq!(selects(code), Ok(true), "{code}");
     }
@@ -242,6 +263,9 @@ fn a_tombstone_stays_one_and_gets_the_other_edits() {
         "del(.value.items[].price)",
         ".value = 1",
         "{key, headers, value: {cents: (.value.total * 100)}}",
+        "def double(f): f |= . * 2; double(.value.n)",
+        ".value |= .user | .value.n *= 2",
+        "(.value.items[], .timestamp) += 0",
     ] {
         let expected = EditedRecord { key: Edit::Text("K".into()), ..unchanged() };
         assert_eq!(
@@ -251,6 +275,23 @@ fn a_tombstone_stays_one_and_gets_the_other_edits() {
         );
     }
     assert_fails(edit(".key = .value.id", None), "would lose its key");
+}
+
+#[test]
+fn only_the_value_of_the_record_is_special_in_a_tombstone() {
+    for code in [
+        r#".headers += [{name: "src", value: "prod"}]"#,
+        r#".key = {type: "user", value: .key}"#,
+        r#"{key: {value: .key}, value, headers: [{name: "a", value: .key}]}"#,
+        r#"def set: .value = "x"; .headers = [{name: "a"} | set] | .value.n = 1"#,
+        r#".headers[0].value = "x" | .headers.source += "y" | .value.n += 1"#,
+    ] {
+        let [tombstone, other] = [None, Some(&b"{}"[..])].map(|value| {
+            let edits = edit(code, value).expect(code);
+            Vec::from_iter(edits.into_iter().map(|edit| (edit.key, edit.headers)))
+        });
+        assert_eq!(tombstone, other, "{code}");
+    }
 }
 
 #[test]
@@ -312,6 +353,16 @@ fn mistakes_that_need_no_record_are_found_at_the_start() {
         (r#"test("a"; "q")"#.to_owned(), "flags"),
         ("hmac(env.KLOG_TEST_UNSET)".to_owned(), "the key of hmac"),
         (r#"hmac("")"#.to_owned(), "the key of hmac"),
+        (r#"hmac("$SALT")"#.to_owned(), "hmac(env.SALT)"),
+        (r#"def m($k): hmac($k); m("${SALT}")"#.to_owned(), "hmac(env.SALT)"),
+        ("hmac($SALT)".to_owned(), "write env.SALT"),
+        (".status".to_owned(), ".value.status"),
+        (".vaule.id".to_owned(), "nearest: value"),
+        (r#".headers[] | select(.key == "a")"#.to_owned(), "it has .name and .value"),
+        (".timestamp > now - 3600".to_owned(), "milliseconds"),
+        ("now - .timestamp < 60".to_owned(), "milliseconds"),
+        (r#"("2026-01-31" | fromdate) as $t | .timestamp >= $t"#.to_owned(), "milliseconds"),
+        (".timestamp > 1767225600".to_owned(), "milliseconds"),
         ("1 + 2 as $x | $x".to_owned(), "parentheses"),
         ("[".repeat(100_000), "nested too deeply"),
         ("try ".repeat(1000) + "1", "nested too deeply"),
@@ -334,6 +385,9 @@ fn nothing_overflows_the_stack() {
         ("def f(g): f(g | g); f(.)", "recurses too deeply"),
         (r#""x" * 1e12"#, "256 MiB"),
         ("[] | .[1e12] = 1", "256 MiB"),
+        (r#"[range(1e6) | "x" * 1e6]"#, "256 MiB"),
+        (r#"def f: ("x" * 1e8) as $x | [f]; f"#, "256 MiB"),
+        ("range(1e9) | {a: .}", "256 MiB"),
     ] {
         assert_fails(run(code, deep.as_bytes()), cause);
     }
@@ -347,4 +401,116 @@ fn nothing_overflows_the_stack() {
     let thread = std::thread::Builder::new().stack_size(stack_bytes).spawn(|| run(code, b""));
     assert_fails(thread.expect("starts").join().expect("ends"), "recurses too deeply");
     assert_eq!(run("0 | until(. == 1e5; . + 1)", b"").as_deref(), Ok("100000"));
+}
+
+#[test]
+fn a_field_that_only_looks_like_the_other_side_of_a_comparison_is_an_error() {
+    let value = br#"{"paid":"1","id":7,"on":"true","off":false,"name":"Ada","ms":1767225600000}"#;
+    for (code, cause) in [
+        (".value.paid == 1", "tonumber"),
+        ("try (0 != .value.paid)", "tonumber"),
+        (".value.paid | IN(1, 2)", "tonumber"),
+        (r#".value.id == "7""#, "remove the quotes"),
+        (".value.on == true", "with a string"),
+        (r#".value.off == "false""#, "remove the quotes"),
+        (".value.ms > now - 60", "divide milliseconds"),
+    ] {
+        assert_fails(run(code, value), cause);
+    }
+    for code in [
+        r#".value.paid == 1 or .value.paid == "1""#,
+        "(.value.paid | tonumber) == 1",
+        ".value.name != 1",
+        ".timestamp / 1000 < now",
+        ".timestamp < now * 1000",
+    ] {
+        assert_eq!(run(code, value).as_deref(), Ok("true"), "{code}");
+    }
+}
+
+#[test]
+fn a_result_that_keeps_what_a_mask_hides_is_refused() {
+    let mask = r#".value.email |= hmac("k")"#;
+    let walk = r#"walk(if type == "object" then del(.email) end)"#;
+    for (code, value, cause) in [
+        (mask, r#"{"Email":"SECRET"}"#, ".value.Email is there"),
+        (mask, r#"{"contact":{"email":"SECRET"}}"#, ".value.contact.email is there"),
+        (mask, r#"{"email":"SECRET","login":["secret"]}"#, "the field .login"),
+        (r#".key = .value.email | .value.email |= hmac("k")"#, r#"{"email":"SECRET"}"#, "the key"),
+        (mask, r#"{"email":"web"}"#, "a header"),
+        (mask, r#"{"email":"k"}"#, "the key"),
+        (walk, r#"{"email":"SECRET""#, "not valid JSON"),
+        (walk, "email=SECRET", "not valid JSON"),
+        (walk, r#"{"a":[{"e_mail":"SECRET"}]}"#, ".value.a[].e_mail is there"),
+        ("del(.. | .email?)", r#"{"email":"SECRET",}"#, "not valid JSON"),
+        ("del(.headers.Source)", "{}", ".headers.source is there"),
+    ] {
+        let error = edit(code, Some(value.as_bytes())).expect_err(value);
+        assert!(error.message.contains(cause) && !error.message.contains("SECRET"), "{error}");
+        assert_fails(run(code, value.as_bytes()), cause);
+    }
+    for (code, value) in [
+        (mask, r#"{"id":1}"#),
+        (mask, r#"{"email":"","name":"","Emails":null}"#),
+        (r#".value.email? |= hmac("k")"#, r#"{"Email":"a"}"#),
+        (r#".value.id = (.value.email | hmac("k"))"#, r#"{"email":"a\/@b"}"#),
+        ("del(.value.email, .value.contact)", r#"{"contact":{"email":"a"}}"#),
+        (".value |= (with_entries(.key |= ascii_downcase) | del(.email))", r#"{"Email":"a"}"#),
+        ("select(.value.v == 2) | del(.value.email)", r#"{"Email":"a"}"#),
+        (walk, "[INFO] started"),
+    ] {
+        assert!(edit(code, Some(value.as_bytes())).is_ok(), "{code}");
+    }
+    assert_eq!(edit(mask, Some(b"{}")), Ok(vec![unchanged()]));
+}
+
+#[test]
+fn dates_may_have_a_fraction_and_an_offset() {
+    for (text, seconds) in [
+        ("2026-01-31T12:00:00.250Z", "1769860800.25"),
+        ("2026-01-31T13:00:00+01:00", "1769860800"),
+        ("2026-01-31T12:00:00.5", "1769860800.5"),
+        ("2026-01-31", "1769817600"),
+        ("9999-12-31T23:59:59Z", "253402300799"),
+    ] {
+        assert_eq!(run(".value | fromdate", text.as_bytes()).as_deref(), Ok(seconds));
+    }
+    assert_fails(run(".value | fromdate", b"31.01.2026"), "does not match");
+}
+
+#[test]
+fn a_byte_search_gives_the_verdict_of_the_parser() {
+    let whole = r#"{"a":{"s":"x"},"t":"}","u":{"v":"{"},"w":{"y":[{}]}}"#;
+    let mut values = Vec::from_iter((1..=whole.len()).map(|len| whole[..len].to_owned()));
+    values.extend([r#"{"s":"\u0078"}"#, r#"{"s":"x"}"#, r#"{"s":"z"}"#, "{}"].map(str::to_owned));
+    for code in [
+        r#".value.s == "x""#,
+        r#""z" == .value.s or .value.a.s == "y""#,
+        r#"select(.offset > 1 and .value.s == "q")"#,
+    ] {
+        let [searching, parsing] = [code, &format!("first({code})")].map(filter);
+        assert!(searching.compiled.prefilter.is_some() && parsing.compiled.prefilter.is_none());
+        for value in &values {
+            let input = JqInput::new(&record(Some(value.as_bytes())), Embed::Value);
+            assert_eq!(searching.selects(&input), parsing.selects(&input), "{code} on {value}");
+        }
+    }
+}
+
+/// With quadratic time, each of these would take many minutes.
+#[test]
+fn half_of_a_large_object_is_deleted() {
+    let members = Vec::from_iter((0..100_000).map(|index| format!("\"k{index}\":{index}")));
+    let value = format!("{{{}}}", members.join(","));
+    for code in [
+        "del(.[] | select(. % 2 == 0))",
+        "del(.[keys_unsorted[:50000][]])",
+        "reduce keys_unsorted[:50000][] as $k (.; del(.[$k]))",
+        ".[] |= select(. >= 50000)",
+    ] {
+        let found = run(&format!(".value | {code} | length"), value.as_bytes());
+        assert_eq!(found.as_deref(), Ok("50000"), "{code}");
+    }
+    let code = "{a: 1, b: 2, c: 3} | del(.a) | .a = 4";
+    assert_eq!(run(code, b"").as_deref(), Ok(r#"{"b":2,"c":3,"a":4}"#));
 }

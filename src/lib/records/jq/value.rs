@@ -1,6 +1,7 @@
 //! The values of an expression. They borrow from the record, and are copied when they change.
 
 pub(super) mod exception;
+mod parts;
 
 use std::ops::Deref;
 use std::rc::Rc;
@@ -9,13 +10,12 @@ use indexmap::IndexMap;
 
 use self::exception::{Exception, Outcome};
 use super::document::Node;
+use super::memory::{self, Charge};
 use super::number::Number;
 use super::text::Text;
 
 /// Bounds the recursion of everything that walks a value. A record nests at most 512 levels.
 pub(super) const DEPTH_MAX: usize = 600;
-/// The maximum size of a string, and of the results for one record.
-pub(super) const BYTES_MAX: usize = 256 << 20;
 /// The maximum length of an array, and number of results for one record.
 pub(super) const ITEMS_MAX: usize = 1 << 23;
 
@@ -46,6 +46,9 @@ pub(super) struct Items<'a> {
     depth: usize,
     /// The array that this one is an edited copy of.
     pub source: Option<Node<'a>>,
+    /// Whether these are the record's headers, which have names.
+    pub are_headers: bool,
+    charge: Charge,
 }
 
 #[derive(Clone)]
@@ -72,7 +75,10 @@ pub(super) struct Guard {
 
 #[derive(Clone, Default)]
 pub(super) struct Members<'a> {
-    map: IndexMap<Text<'a>, Value<'a>, foldhash::fast::RandomState>,
+    /// A removed member stays as `None`, because closing each gap would take quadratic time.
+    map: IndexMap<Text<'a>, Option<Value<'a>>, foldhash::fast::RandomState>,
+    removed_count: usize,
+    charge: Charge,
     /// At least the depth of each value.
     depth: usize,
     /// Guards only the members that are binary.
@@ -192,12 +198,8 @@ impl<'a> Value<'a> {
 
     /// Fails if a value that was just built is too large or too deep.
     pub fn within_limits(self) -> Outcome<'a> {
-        match &self {
-            Value::String(text) if text.len() > BYTES_MAX => Err(too_large()),
-            Value::Array(Array::Built(items)) if items.len() > ITEMS_MAX => Err(too_large()),
-            _ if self.depth() > DEPTH_MAX => Err(too_deep()),
-            _ => Ok(self),
-        }
+        memory::check()?;
+        if self.depth() > DEPTH_MAX { Err(too_deep()) } else { Ok(self) }
     }
 
     fn depth(&self) -> usize {
@@ -210,10 +212,6 @@ impl<'a> Value<'a> {
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
         }
     }
-}
-
-pub(super) fn too_large<'a>() -> Exception<'a> {
-    Exception::fatal("a value or the results exceed 256 MiB or 8,388,608 items", &[])
 }
 
 pub(super) fn too_deep<'a>() -> Exception<'a> {
@@ -239,14 +237,14 @@ impl<'a> Node<'a> {
 impl<'a> Array<'a> {
     pub fn len(&self) -> usize {
         match self {
-            Array::Parsed(node) => node.children().count(),
+            Array::Parsed(node) => node.len(),
             Array::Built(items) => items.len(),
         }
     }
 
     pub fn get(&self, index: usize) -> Option<Value<'a>> {
         match self {
-            Array::Parsed(node) => node.children().nth(index).map(Node::value),
+            Array::Parsed(node) => node.item(index).map(Node::value),
             Array::Built(items) => items.get(index).cloned(),
         }
     }
@@ -255,7 +253,7 @@ impl<'a> Array<'a> {
         match self {
             Array::Parsed(node) => {
                 let values = node.children().map(Node::value).collect();
-                Rc::new(Items { values, depth: node.depth(), source: Some(*node) })
+                Rc::new(Items { source: Some(*node), ..Items::of(values, node.depth()) })
             }
             Array::Built(items) => Rc::clone(items),
         }
@@ -270,19 +268,26 @@ impl<'a> Array<'a> {
 }
 
 impl<'a> Items<'a> {
+    fn of(values: Vec<Value<'a>>, depth: usize) -> Items<'a> {
+        let charge = Charge::of(values.capacity() * size_of::<Value<'_>>());
+        Items { values, depth, source: None, are_headers: false, charge }
+    }
+
     pub fn push(&mut self, value: Value<'a>) {
         self.depth = self.depth.max(value.depth());
         self.values.push(value);
+        self.update_charge();
     }
 
-    pub fn check_len(&self) -> Outcome<'a, ()> {
-        if self.len() > ITEMS_MAX { Err(too_large()) } else { Ok(()) }
+    fn update_charge(&mut self) {
+        self.charge.set(self.values.capacity() * size_of::<Value<'_>>());
     }
 
     /// Returns the old value. An array that is too short is padded with null.
     pub fn replace(&mut self, index: usize, value: Value<'a>) -> Value<'a> {
         if index >= self.values.len() {
             self.values.resize(index + 1, Value::Null);
+            self.update_charge();
         }
         self.depth = self.depth.max(value.depth());
         std::mem::replace(&mut self.values[index], value)
@@ -312,7 +317,7 @@ impl<'a> Object<'a> {
             }
             Object::Built(members) => {
                 members.require_readable_member(name)?;
-                Ok(members.map.get(name).cloned())
+                Ok(members.get(name).cloned())
             }
         }
     }
@@ -322,7 +327,9 @@ impl<'a> Object<'a> {
         match self {
             Object::Parsed(node) => {
                 let mut members = Members::with_capacity(node.children().count());
-                members.map.extend(node.children().map(|child| (child.name(), child.value())));
+                members
+                    .map
+                    .extend(node.children().map(|child| (child.name(), Some(child.value()))));
                 Rc::new(Members { depth: node.depth(), source: Some(*node), ..members })
             }
             Object::Lazy(object, guard) => {
@@ -365,15 +372,21 @@ impl Guard {
 impl<'a> Members<'a> {
     pub fn with_capacity(capacity: usize) -> Members<'a> {
         let map = IndexMap::with_capacity_and_hasher(capacity, Default::default());
-        Members { map, ..Members::default() }
+        let mut members = Members { map, ..Members::default() };
+        members.update_charge();
+        members
     }
 
     pub fn len(&self) -> usize {
-        self.map.len()
+        self.map.len() - self.removed_count
+    }
+
+    fn get(&self, name: &str) -> Option<&Value<'a>> {
+        self.map.get(name)?.as_ref()
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&Text<'a>, &Value<'a>)> {
-        self.map.iter()
+        self.map.iter().filter_map(|(name, value)| Some((name, value.as_ref()?)))
     }
 
     pub fn sorted(&self) -> Vec<(&Text<'a>, &Value<'a>)> {
@@ -390,7 +403,11 @@ impl<'a> Members<'a> {
 
     pub fn remove(&mut self, name: &str) -> Outcome<'a, ()> {
         self.require_readable_member(name)?;
-        self.map.shift_remove(name);
+        let removed = self.map.get_mut(name).and_then(Option::take);
+        self.removed_count += usize::from(removed.is_some());
+        if self.removed_count > self.len() {
+            self.close_gaps();
+        }
         Ok(())
     }
 
@@ -405,7 +422,23 @@ impl<'a> Members<'a> {
 
     fn put(&mut self, name: Text<'a>, value: Value<'a>) -> Option<Value<'a>> {
         self.depth = self.depth.max(value.depth());
-        self.map.insert(name, value)
+        // A member that comes back is the last.
+        if self.removed_count > 0 && matches!(self.map.get(&name), Some(None)) {
+            self.close_gaps();
+        }
+        let old = self.map.insert(name, Some(value)).flatten();
+        self.update_charge();
+        old
+    }
+
+    fn close_gaps(&mut self) {
+        self.map.retain(|_, value| value.is_some());
+        self.removed_count = 0;
+    }
+
+    fn update_charge(&mut self) {
+        // Each member also has a hash and an index.
+        self.charge.set(self.map.capacity() * size_of::<(Text<'_>, Value<'_>, [usize; 2])>());
     }
 }
 
@@ -442,13 +475,15 @@ impl From<f64> for Value<'_> {
 }
 
 impl<'a> From<Items<'a>> for Value<'a> {
-    fn from(items: Items<'a>) -> Self {
+    fn from(mut items: Items<'a>) -> Self {
+        items.update_charge();
         Value::Array(Array::Built(Rc::new(items)))
     }
 }
 
 impl<'a> From<Members<'a>> for Value<'a> {
-    fn from(members: Members<'a>) -> Self {
+    fn from(mut members: Members<'a>) -> Self {
+        members.update_charge();
         Value::Object(Object::Built(Rc::new(members)))
     }
 }
@@ -456,13 +491,17 @@ impl<'a> From<Members<'a>> for Value<'a> {
 impl<'a> From<Vec<Value<'a>>> for Value<'a> {
     fn from(values: Vec<Value<'a>>) -> Self {
         let depth = values.iter().map(Value::depth).max().unwrap_or(0);
-        Items { values, depth, source: None }.into()
+        Items::of(values, depth).into()
     }
 }
 
 impl<'a> FromIterator<Value<'a>> for Value<'a> {
     fn from_iter<I: IntoIterator<Item = Value<'a>>>(values: I) -> Self {
-        Vec::from_iter(values).into()
+        let mut items = Items::default();
+        for value in values.into_iter().take_while(|_| !memory::is_full()) {
+            items.push(value);
+        }
+        items.into()
     }
 }
 

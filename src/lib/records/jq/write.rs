@@ -1,10 +1,11 @@
 //! Writes values as JSON.
 
 use super::document::Node;
+use super::memory::{BYTES_MAX, too_large};
 use super::number::Number;
 use super::text::Text;
 use super::value::exception::Outcome;
-use super::value::{Array, BYTES_MAX, Object, Value, too_large};
+use super::value::{Array, Object, Value};
 use crate::records::{json, jsonl};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -69,6 +70,13 @@ impl Writer {
             Value::Number(Number::Integer(integer)) => jsonl::write_number(&mut self.out, *integer),
             Value::Number(number) if is_verbatim => self.push(&number.as_written()),
             Value::Number(number) => self.push(&number.to_json()),
+            // A control character takes six bytes.
+            Value::String(text)
+                if text.len() > BYTES_MAX / 6
+                    && text.bytes().filter(u8::is_ascii_control).count() > BYTES_MAX / 6 =>
+            {
+                return Err(too_large());
+            }
             Value::String(text) => self.string(text),
             Value::Array(Array::Parsed(node)) | Value::Object(Object::Parsed(node))
                 if is_verbatim =>

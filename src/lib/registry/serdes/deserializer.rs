@@ -7,7 +7,9 @@ use super::payload::{Payload, PayloadCodec, redact};
 use super::prefix::Tagged;
 use super::{LocalSchema, Primitive, RecordPart, SchemaId, SerdeError};
 use crate::registry::{RegistryClient, RegistryError};
-use crate::schema::{Anomaly, DataError, Scalars, SchemaType, decode_container};
+use crate::schema::{
+    Anomaly, DataError, Declaration, DecodeOptions, Scalars, SchemaType, decode_container,
+};
 
 /// Binary data can look like any number of ids. The cache is emptied at this size.
 const CACHED_SCHEMAS_MAX: usize = 1000;
@@ -83,6 +85,11 @@ impl Decoded {
         self.has_schema() && !self.is_json
     }
 
+    /// Returns whether [`DecodeOptions`] applied.
+    pub fn has_options(&self) -> bool {
+        !matches!(self.layout, Layout::Primitive | Layout::Container)
+    }
+
     /// Describes an anomaly of the payload, with the id of its schema.
     pub fn describe(&self, anomaly: &Anomaly) -> String {
         match self.schema {
@@ -110,7 +117,7 @@ pub struct Deserializer {
     outage: Option<(RegistryError, Instant)>,
 }
 
-type Schemas = HashMap<SchemaId, Result<PayloadCodec, SerdeError>>;
+type Schemas = HashMap<SchemaId, Result<PayloadCodec, SerdeError>, foldhash::fast::RandomState>;
 
 impl Deserializer {
     /// Creates a deserializer. Without a registry, [`Decoding::Auto`] decodes nothing.
@@ -124,7 +131,7 @@ impl Deserializer {
             registry,
             part,
             topic: String::new(),
-            schemas: HashMap::new(),
+            schemas: Schemas::default(),
             other_topics: HashMap::new(),
             schemas_count: 0,
             outage: None,
@@ -148,7 +155,7 @@ impl Deserializer {
         out: &mut Vec<u8>,
     ) -> Result<Option<Decoded>, SerdeError> {
         let start = out.len();
-        match self.decode_lenient(topic, bytes, header, out)? {
+        match self.decode_lenient(DecodeOptions::default(), topic, bytes, header, out)? {
             Some((decoded, Some(anomaly))) => {
                 out.truncate(start);
                 Err(SerdeError::Data(decoded.describe(&anomaly)))
@@ -161,6 +168,7 @@ impl Deserializer {
     /// Like [`Self::decode`], but reads past an `Anomaly` and returns it.
     pub fn decode_lenient(
         &mut self,
+        options: DecodeOptions<'_>,
         topic: &str,
         bytes: &[u8],
         header: Option<&[u8]>,
@@ -188,14 +196,25 @@ impl Deserializer {
                 let local = local.clone();
                 let tagged =
                     if has_id && !local.is_bare { Tagged::read(bytes, header) } else { None };
-                return self.decode_local(&local, topic, bytes, tagged, out).map(Some);
+                return self.decode_local(&local, options, topic, bytes, tagged, out).map(Some);
             }
         };
 
         let tagged = Tagged::read(bytes, header).ok_or_else(|| missing_id_error(bytes, header))?;
         let id = tagged.id;
         let codec = self.look_up(topic, id)?.as_ref().map_err(SerdeError::clone)?;
-        decode_registered(codec, required_type, tagged, out).map(Some)
+        decode_registered(codec, required_type, options, tagged, out).map(Some)
+    }
+
+    /// Returns a hash of the registered schema that `bytes` start with, and their payload. If both are
+    /// equal for two records, so are the decoded forms. Returns `None` unless that is certain.
+    pub fn identify<'b>(&mut self, topic: &str, bytes: &'b [u8]) -> Option<(u128, &'b [u8])> {
+        if self.registry.is_none() || !has_schema_id(bytes, None) {
+            return None;
+        }
+        let tagged = Tagged::read(bytes, None)?;
+        let codec = self.look_up(topic, tagged.id).ok()?.as_ref().ok()?;
+        Some((codec.identity?, tagged.payload))
     }
 
     /// Appends `input` in the encoding of `original`, which the last call has decoded as `decoded`.
@@ -206,6 +225,7 @@ impl Deserializer {
         original: &[u8],
         header: Option<&[u8]>,
         input: &[u8],
+        scalars: Scalars,
         out: &mut Vec<u8>,
     ) -> Result<(), String> {
         let codec = match (decoded.layout, decoded.schema, &self.decoding) {
@@ -220,19 +240,19 @@ impl Deserializer {
             (_, None, Decoding::Auto | Decoding::Raw | Decoding::Registered(_)) => None,
         };
         let codec = codec.expect("the schema of the last record is cached");
-        encode_after_prefix(codec, decoded, original, header, input, out)
+        encode_after_prefix(codec, decoded, original, header, input, scalars, out)
             .map_err(|error| redact(&error, Some(&codec.schema)))
     }
 
-    /// Returns whether the schema of `original`, which the last call has decoded as `decoded`,
-    /// declares the field at `path`.
+    /// Returns what the schema of `original`, which the last call has decoded as `decoded`, says
+    /// about the field at `path`.
     pub fn declares(
         &self,
         decoded: Decoded,
         original: &[u8],
         header: Option<&[u8]>,
         path: &[&str],
-    ) -> bool {
+    ) -> Declaration {
         let codec = match (decoded.schema, &self.decoding) {
             (Some((_, id)), _) => self.schemas.get(&id).and_then(|codec| codec.as_ref().ok()),
             (None, Decoding::Local(local)) if decoded.layout != Layout::Container => {
@@ -240,12 +260,12 @@ impl Deserializer {
             }
             (None, _) => None,
         };
-        let Some(PayloadCodec { schema, .. }) = codec else { return false };
+        let Some(PayloadCodec { schema, .. }) = codec else { return Declaration::Unknown };
         if decoded.layout != Layout::Tagged || schema.schema_type() != SchemaType::Protobuf {
             return schema.declares(&[], path);
         }
         let indexes = Tagged::read(original, header).map(|mut tagged| tagged.take_indexes());
-        let Some(Ok(indexes)) = indexes else { return false };
+        let Some(Ok(indexes)) = indexes else { return Declaration::Unknown };
         schema.declares(if indexes.is_empty() { &[0] } else { indexes.as_slice() }, path)
     }
 
@@ -254,6 +274,7 @@ impl Deserializer {
     fn decode_local(
         &mut self,
         local: &LocalSchema,
+        options: DecodeOptions<'_>,
         topic: &str,
         bytes: &[u8],
         tagged: Option<Tagged<'_>>,
@@ -263,7 +284,7 @@ impl Deserializer {
             (Decoded { schema: None, is_json, layout }, anomaly)
         };
         let Some(tagged) = tagged else {
-            return Ok(with_file(local.codec.decode(bytes, out)?, Layout::Bare));
+            return Ok(with_file(local.codec.decode(options, bytes, out)?, Layout::Bare));
         };
         let mut writer = None;
         if self.registry.is_some() {
@@ -286,14 +307,20 @@ impl Deserializer {
                         .into(),
                 ));
             }
-            return Ok(with_file(local.codec.decode(bytes, out)?, Layout::Bare));
+            return Ok(with_file(local.codec.decode(options, bytes, out)?, Layout::Bare));
         }
 
         let named = local.names_message.then(|| named_payload(local, tagged)).transpose()?;
         Ok(match (writer, named) {
-            (Some(writer), _) => decode_registered(writer, Some(schema_type), tagged, out)?,
-            (None, Some(payload)) => with_file(local.codec.decode(payload, out)?, Layout::Named),
-            (None, None) => with_file(decode_tagged(&local.codec, tagged, out)?, Layout::Tagged),
+            (Some(writer), _) => {
+                decode_registered(writer, Some(schema_type), options, tagged, out)?
+            }
+            (None, Some(payload)) => {
+                with_file(local.codec.decode(options, payload, out)?, Layout::Named)
+            }
+            (None, None) => {
+                with_file(decode_tagged(&local.codec, options, tagged, out)?, Layout::Tagged)
+            }
         })
     }
 
@@ -370,16 +397,17 @@ impl Deserializer {
                 "schema {id} is not in the registry at {}",
                 registry.url()
             ))),
-            text => match registry.parse(&text?) {
+            Err(error) => return Err(error.into()),
+            Ok(text) => match registry.parse(&text) {
                 Err(RegistryError::Schema(reason)) => {
                     Err(SerdeError::Schema(format!("schema {id}: {reason}")))
                 }
-                schema => Ok(PayloadCodec::new(schema?)),
+                schema => Ok(PayloadCodec::new(schema?).identified(&text, registry.url())),
             },
         };
 
         if self.schemas_count >= CACHED_SCHEMAS_MAX {
-            self.schemas = HashMap::new();
+            self.schemas = Schemas::default();
             self.other_topics = HashMap::new();
             self.schemas_count = 0;
         }
@@ -399,6 +427,7 @@ pub fn has_schema_id(bytes: &[u8], header: Option<&[u8]>) -> bool {
 fn decode_registered(
     codec: &PayloadCodec,
     required_type: Option<SchemaType>,
+    options: DecodeOptions<'_>,
     tagged: Tagged<'_>,
     out: &mut Vec<u8>,
 ) -> Result<(Decoded, Option<Anomaly>), SerdeError> {
@@ -407,7 +436,7 @@ fn decode_registered(
     if let Some(required) = required_type.filter(|required| *required != schema_type) {
         return Err(SerdeError::Data(format!("schema {id} is {schema_type}, not {required}")));
     }
-    let Payload { is_json, anomaly } = decode_tagged(codec, tagged, out)
+    let Payload { is_json, anomaly } = decode_tagged(codec, options, tagged, out)
         .map_err(|error| SerdeError::Data(format!("{error} (schema {id})")))?;
     Ok((Decoded { schema: Some((schema_type, id)), is_json, layout: Layout::Tagged }, anomaly))
 }
@@ -423,14 +452,15 @@ fn missing_id_error(bytes: &[u8], header: Option<&[u8]>) -> DataError {
 
 fn decode_tagged(
     codec: &PayloadCodec,
+    options: DecodeOptions<'_>,
     mut tagged: Tagged<'_>,
     out: &mut Vec<u8>,
 ) -> Result<Payload, DataError> {
     if codec.schema.schema_type() != SchemaType::Protobuf {
-        return codec.decode(tagged.payload, out);
+        return codec.decode(options, tagged.payload, out);
     }
     let indexes = tagged.take_indexes()?;
-    codec.schema.decode_message(&indexes, tagged.payload, out).map(Payload::json)
+    codec.schema.decode_message(&indexes, options, tagged.payload, out).map(Payload::json)
 }
 
 /// Returns the payload, unless it is another message of the file than the named one.
@@ -458,17 +488,18 @@ fn encode_after_prefix(
     original: &[u8],
     header: Option<&[u8]>,
     input: &[u8],
+    scalars: Scalars,
     out: &mut Vec<u8>,
 ) -> Result<(), DataError> {
     let tagged = if decoded.layout == Layout::Bare { None } else { Tagged::read(original, header) };
-    let Some(mut tagged) = tagged else { return codec.encode(input, Scalars::Typed, out) };
+    let Some(mut tagged) = tagged else { return codec.encode(input, scalars, out) };
     let is_protobuf = codec.schema.schema_type() == SchemaType::Protobuf;
     let indexes = is_protobuf.then(|| tagged.take_indexes()).transpose()?;
     out.extend_from_slice(&original[..original.len() - tagged.payload.len()]);
     match indexes {
         Some(indexes) if decoded.layout != Layout::Named => {
-            codec.schema.encode_message(&indexes, input, out)
+            codec.schema.encode_message(&indexes, input, scalars, out)
         }
-        Some(_) | None => codec.encode(input, Scalars::Typed, out),
+        Some(_) | None => codec.encode(input, scalars, out),
     }
 }

@@ -2,14 +2,18 @@
 //! `bytes`.
 
 use serde_json::Value;
+use siphasher::sip128::SipHasher13;
 
 use super::prefix::{read_count, write_count};
-use crate::schema::{Anomaly, DataError, Scalars, Schema, SchemaType};
+use crate::registry::SchemaText;
+use crate::schema::{Anomaly, DataError, DecodeOptions, Scalars, Schema, SchemaType};
 
 #[derive(Clone, Debug)]
 pub(super) struct PayloadCodec {
     pub schema: Schema,
     shape: Shape,
+    /// Is equal for registered schemas that decode alike, also in two registries.
+    pub identity: Option<u128>,
 }
 
 /// Describes a decoded payload.
@@ -52,19 +56,35 @@ impl PayloadCodec {
             (Some("bytes"), None) if !declared.is_array() => Shape::Bytes,
             _ => Shape::Other,
         };
-        PayloadCodec { schema, shape }
+        PayloadCodec { schema, shape, identity: None }
+    }
+
+    /// Notes the text of the schema, and the URL of its registry.
+    pub fn identified(self, text: &SchemaText, url: &str) -> PayloadCodec {
+        // A reference can mean another schema in another registry.
+        let scope = if text.references.is_empty() { "" } else { url };
+        let identity = format!("{scope} {:?} {:?}", text.references, self.schema);
+        PayloadCodec {
+            identity: Some(SipHasher13::new().hash(identity.as_bytes()).as_u128()),
+            ..self
+        }
     }
 
     /// Appends the payload as JSON or as unquoted text.
-    pub fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Payload, DataError> {
+    pub fn decode(
+        &self,
+        options: DecodeOptions<'_>,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<Payload, DataError> {
         let start = out.len();
         if self.shape == Shape::Bytes {
             let mut sized = Vec::new();
             write_count(&mut sized, payload.len());
             sized.extend_from_slice(payload);
-            return self.schema.decode(&sized, out).map(Payload::json);
+            return self.schema.decode_with(options, &sized, out).map(Payload::json);
         }
-        let anomaly = self.schema.decode(payload, out)?;
+        let anomaly = self.schema.decode_with(options, payload, out)?;
         if self.shape == Shape::Text
             && let Ok(text) = serde_json::from_slice::<String>(&out[start..])
             && !self.reads_as_json(text.as_bytes())
@@ -77,7 +97,8 @@ impl PayloadCodec {
 
     /// Returns whether the schema describes all of `payload`.
     pub fn fits(&self, payload: &[u8]) -> bool {
-        self.decode(payload, &mut Vec::new()).is_ok_and(|decoded| decoded.anomaly.is_none())
+        self.decode(DecodeOptions::default(), payload, &mut Vec::new())
+            .is_ok_and(|decoded| decoded.anomaly.is_none())
     }
 
     pub fn encode(
@@ -91,7 +112,7 @@ impl PayloadCodec {
                 str::from_utf8(input).map_err(|_| DataError::new("string", "invalid UTF-8"))?;
             return self.schema.encode(
                 Value::from(text).to_string().as_bytes(),
-                Scalars::Typed,
+                if scalars == Scalars::CsvCells { Scalars::Typed } else { scalars },
                 out,
             );
         }

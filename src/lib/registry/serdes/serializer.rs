@@ -132,8 +132,13 @@ impl Serializer {
     }
 
     /// Like [`Serializer::encode`], with an error that quotes no data.
-    pub fn encode_redacted(&self, json: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
-        self.append(json, Scalars::Typed, out).map_err(|error| redact(&error, self.schema()))
+    pub fn encode_redacted(
+        &self,
+        json: &[u8],
+        scalars: Scalars,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        self.append(json, scalars, out).map_err(|error| redact(&error, self.schema()))
     }
 
     fn append(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {

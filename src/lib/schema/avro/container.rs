@@ -5,7 +5,9 @@
 use std::io::{self, Cursor, ErrorKind, Read};
 
 use super::AvroSchema;
-use super::decode::{InvalidUtf8, decode_first};
+use super::decode::decode_first;
+use super::input::InvalidUtf8;
+use crate::schema::Fields;
 use crate::schema::Origin;
 use crate::schema::error::excerpt;
 
@@ -84,6 +86,7 @@ impl<R: Read> ContainerReader<R> {
                 line.clear();
                 let decoded = decode_first(
                     &header.schema,
+                    &Fields::All,
                     &self.block.data[self.block.position..],
                     self.invalid_utf8,
                     &mut line,

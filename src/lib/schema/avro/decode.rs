@@ -3,30 +3,24 @@
 //! Like Avro's Java library, it reads a decimal that exceeds its precision, replaces invalid UTF-8
 //! with U+FFFD, and ignores bytes after the value.
 
-use std::borrow::Cow;
-
-use super::decimal::Decimal;
+use super::input::{Failure, Input, InvalidUtf8, found};
 use super::{
     AvroSchema, Binary, DURATION_PARTS, JsonKind, OutputLimit, Record, Temporal, Type, TypeId,
     Union,
 };
-use crate::schema::json::{close, lossy_text, write_scalar};
-use crate::schema::{Anomaly, AnomalyKind, DataError};
-
-/// What becomes of a string that is not UTF-8.
-#[derive(Clone, Copy)]
-pub(super) enum InvalidUtf8 {
-    /// The invalid bytes become U+FFFD. This is for showing a record, whose bytes stay stored.
-    Replace,
-    Reject,
-}
+use crate::schema::decimal::Decimal;
+use crate::schema::json::{close, write_scalar};
+use crate::schema::{Anomaly, AnomalyKind, DataError, DecodeOptions, Fields};
 
 pub(super) fn decode(
     schema: &AvroSchema,
+    options: DecodeOptions<'_>,
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<Anomaly>, DataError> {
-    let value_len = decode_first(schema, payload, InvalidUtf8::Replace, out)?;
+    let invalid_utf8 =
+        if options.marks_invalid_utf8 { InvalidUtf8::Mark } else { InvalidUtf8::Replace };
+    let value_len = decode_first(schema, options.fields, payload, invalid_utf8, out)?;
     if value_len == payload.len() {
         return Ok(None);
     }
@@ -40,13 +34,14 @@ pub(super) fn decode(
 /// Converts the first of several concatenated values, and returns its length.
 pub(super) fn decode_first(
     schema: &AvroSchema,
+    fields: &Fields,
     values: &[u8],
     invalid_utf8: InvalidUtf8,
     out: &mut Vec<u8>,
 ) -> Result<usize, DataError> {
     let limit = OutputLimit::new(values, out);
     let mut decoder = Decoder { schema, input: Input(values), invalid_utf8, limit, out };
-    decoder.value(schema.root, 0).map_err(|error| *error)?;
+    decoder.value(schema.root, fields, 0).map_err(|error| *error)?;
     Ok(values.len() - decoder.input.0.len())
 }
 
@@ -61,18 +56,6 @@ pub(super) fn big_decimal(bytes: &[u8]) -> Option<Decimal> {
     Decimal::from_bytes(unscaled, scale)
 }
 
-enum Failure {
-    /// What the payload holds in place of the current type.
-    Found(String),
-    /// The error of a value inside the current one.
-    Nested(Box<DataError>),
-}
-
-#[cold]
-fn found(what: impl ToString) -> Failure {
-    Failure::Found(what.to_string())
-}
-
 struct Decoder<'a> {
     schema: &'a AvroSchema,
     input: Input<'a>,
@@ -83,10 +66,10 @@ struct Decoder<'a> {
 
 impl Decoder<'_> {
     /// Every value prints at least one byte, so the output limit also bounds the time.
-    fn value(&mut self, id: TypeId, depth: usize) -> Result<(), Box<DataError>> {
+    fn value(&mut self, id: TypeId, fields: &Fields, depth: usize) -> Result<(), Box<DataError>> {
         self.limit.check(self.out, depth)?;
         let avro_type = self.schema.get(id);
-        self.typed(avro_type, depth + 1).map_err(|failure| match failure {
+        self.typed(avro_type, fields, depth + 1).map_err(|failure| match failure {
             Failure::Found(found) => {
                 Box::new(DataError::new(self.schema.describe(avro_type), found))
             }
@@ -95,7 +78,7 @@ impl Decoder<'_> {
     }
 
     #[inline]
-    fn typed(&mut self, avro_type: &Type, depth: usize) -> Result<(), Failure> {
+    fn typed(&mut self, avro_type: &Type, fields: &Fields, depth: usize) -> Result<(), Failure> {
         let input = &mut self.input;
         let out = &mut *self.out;
         match avro_type {
@@ -114,19 +97,24 @@ impl Decoder<'_> {
             Type::Enum(_, enumeration) => {
                 write_scalar(input.choice(&enumeration.symbols)?.as_str(), out)
             }
-            Type::Record(_, record) => return self.record(record, depth),
-            Type::Array(items) => return self.array(*items, depth),
+            Type::Record(_, record) => return self.record(record, fields, depth),
+            Type::Array(items) => return self.array(*items, fields.items(), depth),
             Type::Map(values) => return self.map(*values, depth),
-            Type::Union(union) => return self.union(union, depth),
+            Type::Union(union) => return self.union(union, fields, depth),
         }
         Ok(())
     }
 
-    fn record(&mut self, record: &Record, depth: usize) -> Result<(), Failure> {
+    fn record(&mut self, record: &Record, fields: &Fields, depth: usize) -> Result<(), Failure> {
         self.out.push(b'{');
         for field in &record.fields {
+            let used = fields.member(&field.name);
+            // A field that cannot be skipped is decoded, which also finds the words for an error.
+            if used.is_none() && self.input.skip(self.schema, field.type_id) {
+                continue;
+            }
             write_name(&field.name, self.out);
-            self.value(field.type_id, depth)
+            self.value(field.type_id, used.unwrap_or(&Fields::All), depth)
                 .map_err(|error| Failure::Nested(error.in_field(&field.name).into()))?;
             self.out.push(b',');
         }
@@ -134,12 +122,12 @@ impl Decoder<'_> {
         Ok(())
     }
 
-    fn array(&mut self, items: TypeId, depth: usize) -> Result<(), Failure> {
+    fn array(&mut self, items: TypeId, fields: &Fields, depth: usize) -> Result<(), Failure> {
         self.out.push(b'[');
         let mut left = 0;
         let mut index = 0;
         while self.input.next_item(&mut left)? {
-            self.value(items, depth)
+            self.value(items, fields, depth)
                 .map_err(|error| Failure::Nested(error.in_item(index).into()))?;
             self.out.push(b',');
             index += 1;
@@ -155,7 +143,7 @@ impl Decoder<'_> {
             let key = self.input.string(self.invalid_utf8)?;
             write_scalar(&*key, self.out);
             self.out.push(b':');
-            self.value(values, depth)
+            self.value(values, &Fields::All, depth)
                 .map_err(|error| Failure::Nested(error.in_field(&key).into()))?;
             self.out.push(b',');
         }
@@ -163,11 +151,15 @@ impl Decoder<'_> {
         Ok(())
     }
 
-    fn union(&mut self, union: &Union, depth: usize) -> Result<(), Failure> {
+    fn union(&mut self, union: &Union, fields: &Fields, depth: usize) -> Result<(), Failure> {
         let branch = self.input.choice(&union.branches)?;
         let branch_type = self.schema.get(branch.type_id);
         let start = self.out.len();
-        self.value(branch.type_id, depth).map_err(Failure::Nested)?;
+        // The names in `fields` may be those of a wrapper.
+        let may_be_wrapped = branch.is_ambiguous
+            || matches!(branch_type, Type::Record(_, record) if record.fields.len() == 1);
+        let fields = if may_be_wrapped { &Fields::All } else { fields };
+        self.value(branch.type_id, fields, depth).map_err(Failure::Nested)?;
         if branch.is_ambiguous || is_misleading(union, branch_type, &self.out[start..]) {
             let value_len = self.out.len() - start;
             self.out.push(b'{');
@@ -274,76 +266,4 @@ fn write_binary(bytes: &[u8], binary: Binary, out: &mut Vec<u8>) -> Result<(), F
         }
     }
     Ok(())
-}
-
-/// The unread part of a payload.
-struct Input<'a>(&'a [u8]);
-
-impl<'a> Input<'a> {
-    fn take(&mut self, len: usize) -> Result<&'a [u8], Failure> {
-        self.0.split_off(..len).ok_or_else(|| found("the end of the payload"))
-    }
-
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Failure> {
-        Ok(self.take(N)?.try_into().expect("N bytes were taken"))
-    }
-
-    #[inline]
-    fn long(&mut self) -> Result<i64, Failure> {
-        let mut zigzag = 0;
-        let mut shift = 0;
-        loop {
-            let [byte] = self.array()?;
-            if shift == 63 && byte > 1 {
-                return Err(found("a number of more than 64 bits"));
-            }
-            zigzag |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok((zigzag >> 1) as i64 ^ -((zigzag & 1) as i64));
-            }
-            shift += 7;
-        }
-    }
-
-    fn int(&mut self) -> Result<i32, Failure> {
-        let value = self.long()?;
-        value.try_into().map_err(|_| found(value))
-    }
-
-    fn bytes(&mut self) -> Result<&'a [u8], Failure> {
-        let len = self.long()?;
-        self.take(len.try_into().map_err(|_| found(format_args!("length {len}")))?)
-    }
-
-    fn string(&mut self, invalid_utf8: InvalidUtf8) -> Result<Cow<'a, str>, Failure> {
-        match (lossy_text(self.bytes()?), invalid_utf8) {
-            (Cow::Owned(_), InvalidUtf8::Reject) => Err(found("invalid UTF-8")),
-            (text, _) => Ok(text),
-        }
-    }
-
-    fn choice<'t, T>(&mut self, choices: &'t [T]) -> Result<&'t T, Failure> {
-        let index = self.long()?;
-        usize::try_from(index)
-            .ok()
-            .and_then(|index| choices.get(index))
-            .ok_or_else(|| found(format_args!("index {index}")))
-    }
-
-    /// Returns whether an array or a map has another item. `left` counts the unread items of the
-    /// current block.
-    fn next_item(&mut self, left: &mut u64) -> Result<bool, Failure> {
-        if *left == 0 {
-            let count = self.long()?;
-            if count < 0 {
-                let _block_bytes = self.long()?;
-            }
-            *left = count.unsigned_abs();
-        }
-        if *left == 0 {
-            return Ok(false);
-        }
-        *left -= 1;
-        Ok(true)
-    }
 }

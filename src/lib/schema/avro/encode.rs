@@ -1,12 +1,12 @@
 //! Converts plain JSON, Avro's JSON encoding and CSV cells to Avro's binary encoding.
 
 use super::binary::{write_bytes, write_long};
-use super::decimal::Decimal;
 use super::decode::big_decimal;
 use super::{
     AvroSchema, Binary, DURATION_PARTS, Field, JsonKind, OutputLimit, Record, Temporal, Type,
     TypeId, Union,
 };
+use crate::schema::decimal::Decimal;
 use crate::schema::error::{UNKNOWN_FIELD, excerpt};
 use crate::schema::json::{Json, Member, boolean_cell};
 use crate::schema::{DataError, Scalars};
@@ -25,11 +25,12 @@ pub(super) fn encode(
     out: &mut Vec<u8>,
 ) -> Result {
     let source = match scalars {
-        Scalars::Typed => Source::Json,
+        Scalars::Typed | Scalars::Marked => Source::Json,
         Scalars::CsvCells => Source::Cell,
     };
     let mut encoder = Encoder {
         schema,
+        scalars,
         limit: OutputLimit::new(json, out),
         steps_left: STEPS_MIN + STEPS_PER_BYTE * json.len(),
         out,
@@ -52,6 +53,7 @@ enum Source {
 
 struct Encoder<'a> {
     schema: &'a AvroSchema,
+    scalars: Scalars,
     out: &'a mut Vec<u8>,
     limit: OutputLimit,
     steps_left: usize,
@@ -85,10 +87,14 @@ impl Encoder<'_> {
                 self.encode_block(members.len(), |this, at| {
                     let (key, value) = &members[at];
                     this.spend(key.len() / 8)?;
-                    write_bytes(key.as_bytes(), this.out);
+                    write_bytes(&this.scalars.bytes_of(key), this.out);
                     this.encode_value(*value_type, value, source, depth + 1)
                         .map_err(|error| error.in_field(key))
                 })
+            }
+            (Type::String { .. }, Json::String(text)) => {
+                write_bytes(&self.scalars.bytes_of(text), self.out);
+                Ok(())
             }
             _ => {
                 let written = write_scalar(avro_type, json, source, self.out);
@@ -424,7 +430,6 @@ fn write_scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>
             }
             out.extend(value.to_le_bytes());
         }
-        (Type::String { .. }, Json::String(text)) => write_bytes(text.as_bytes(), out),
         (Type::Enum(_, enumeration), Json::String(symbol)) => {
             write_long(*enumeration.by_name.get(cell.unwrap_or(symbol))? as i64, out)
         }

@@ -9,13 +9,13 @@ mod canonical;
 mod columns;
 mod compatibility;
 pub(super) mod container;
-pub(super) mod decimal;
 mod decode;
 mod defaults;
 mod encode;
 #[cfg(feature = "cli")]
 mod generate;
 mod identity;
+mod input;
 mod parse;
 mod temporal;
 
@@ -24,8 +24,8 @@ use std::collections::{HashMap, HashSet};
 use super::error::excerpt;
 use super::json::{DEPTH_MAX, Json, without_comments};
 use super::{
-    Anomaly, CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference,
-    Scalars, Schema, SchemaError,
+    Anomaly, CompatibilityPolicy, DataError, Declaration, DecodeOptions, Format, Incompatibility,
+    Origin, ResolvedReference, Scalars, Schema, SchemaError,
 };
 use canonical::PropertyOrder;
 use temporal::Temporal;
@@ -138,33 +138,45 @@ impl Format for AvroSchema {
         matches!(self.get(self.root), Type::Record(_, record) if record.by_name.contains_key(name))
     }
 
-    fn declares(&self, _: &[usize], path: &[&str]) -> bool {
+    fn declares(&self, _: &[usize], path: &[&str]) -> Declaration {
         let mut pending = vec![(self.root, path)];
         // Each type is searched once for each rest of the path.
         let mut searched = HashSet::new();
+        let mut best = None;
         while let Some((id, path)) = pending.pop() {
-            let Some((name, rest)) = path.split_first() else { return true };
+            let Some((name, rest)) = path.split_first() else { return Declaration::Declared };
             let is_new = searched.insert((id, path.len()));
             match self.get(id) {
                 _ if !is_new => {}
-                Type::Record(_, record) => {
-                    let field = record.by_name.get(*name).map(|at| &record.fields[*at]);
-                    pending.extend(field.map(|field| (field.type_id, rest)));
-                }
+                Type::Record(_, record) => match record.by_name.get(*name) {
+                    Some(at) => pending.push((record.fields[*at].type_id, rest)),
+                    None => best = best.max(Some(Declaration::Lacking)),
+                },
                 Type::Array(items) => pending.push((*items, path)),
                 Type::Union(union) => {
-                    // The JSON of an ambiguous branch is wrapped in its name.
-                    let plain = union.branches.iter().filter(|branch| !branch.is_ambiguous);
-                    pending.extend(plain.map(|branch| (branch.type_id, path)));
+                    for branch in &union.branches {
+                        // The JSON of an ambiguous branch is wrapped in its name.
+                        if !branch.is_ambiguous {
+                            pending.push((branch.type_id, path));
+                        } else if self.get(branch.type_id).label() == *name {
+                            pending.push((branch.type_id, rest));
+                        }
+                    }
                 }
-                _ => {}
+                Type::Null => {}
+                _ => best = Some(Declaration::Unknown),
             }
         }
-        false
+        best.unwrap_or(Declaration::Unknown)
     }
 
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
-        decode::decode(self, payload, out)
+    fn decode(
+        &self,
+        options: DecodeOptions<'_>,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Anomaly>, DataError> {
+        decode::decode(self, options, payload, out)
     }
 
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {

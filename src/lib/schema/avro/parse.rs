@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use super::decimal::{BYTES_MAX, DIGITS_MAX, Decimal};
 use super::{
     Binary, Branch, Enum, Field, Name, Record, Temporal, Type, TypeId, Union, identity, split_name,
 };
+use crate::schema::decimal::{BYTES_MAX, DIGITS_MAX, Decimal};
 use crate::schema::error::excerpt;
 use crate::schema::json::Json;
 use crate::schema::{Origin, SchemaError};

@@ -25,6 +25,7 @@ use super::{
     Anomaly, CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference,
     Scalars, Schema, SchemaError,
 };
+use super::{Declaration, DecodeOptions, marks};
 use documents::Documents;
 use graph::{Graph, ROOT};
 
@@ -104,24 +105,40 @@ impl Format for JsonSchema {
         self.graph.nodes[ROOT].properties.contains_key(name)
     }
 
-    fn declares(&self, _: &[usize], path: &[&str]) -> bool {
+    fn declares(&self, _: &[usize], path: &[&str]) -> Declaration {
         let mut pending = vec![(ROOT, path)];
         // References can form cycles.
         let mut searched = std::collections::HashSet::new();
+        let mut best = None;
         while let Some((id, path)) = pending.pop() {
-            let Some((name, rest)) = path.split_first() else { return true };
+            let Some((name, rest)) = path.split_first() else { return Declaration::Declared };
             let is_new = searched.insert((id, path.len()));
-            if is_new {
-                let node = &self.graph.nodes[id];
-                pending.extend(node.properties.get(*name).map(|child| (*child, rest)));
-                let edges = node.edges.iter().filter(|edge| edge.target != graph::Target::Members);
-                pending.extend(edges.map(|edge| (edge.node, path)));
+            if !is_new {
+                continue;
+            }
+            let node = &self.graph.nodes[id];
+            match node.properties.get(*name) {
+                Some(child) => pending.push((*child, rest)),
+                None if node.properties.is_empty() => {}
+                None => best = best.max(Some(Declaration::Lacking)),
+            }
+            for edge in &node.edges {
+                if edge.target != graph::Target::Members {
+                    pending.push((edge.node, path));
+                } else if self.graph.nodes[edge.node].keywords != false {
+                    best = Some(Declaration::Unknown);
+                }
             }
         }
-        false
+        best.unwrap_or(Declaration::Unknown)
     }
 
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
+    fn decode(
+        &self,
+        options: DecodeOptions<'_>,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Anomaly>, DataError> {
         let value = serde_json::from_slice(payload).map_err(malformed)?;
         match (self.validator(), self.origin) {
             (Ok(validator), _) => validate::validate(validator, &self.graph, &value)?,
@@ -129,15 +146,22 @@ impl Format for JsonSchema {
             (Err(_), Origin::Registered) => (),
             (Err(error), Origin::New) => return Err(error.clone()),
         }
-        write_compact(payload, out);
+        if options.marks_invalid_utf8 {
+            write_compact(marks::mark(payload).as_bytes(), out);
+        } else {
+            write_compact(payload, out);
+        }
         Ok(None)
     }
 
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
         self.validator().as_ref().map_err(Clone::clone)?;
+        let options = DecodeOptions::default();
         match scalars {
-            Scalars::Typed => self.decode(json, out)?,
+            Scalars::Typed => self.decode(options, json, out)?,
+            Scalars::Marked => self.decode(options, &marks::unmark(json), out)?,
             Scalars::CsvCells => self.decode(
+                options,
                 cells::typed_row(&self.graph, &Json::parse_data(json)?).to_text().as_bytes(),
                 out,
             )?,

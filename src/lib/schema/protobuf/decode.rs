@@ -15,9 +15,9 @@ use prost_reflect::prost::encoding::{
 
 use super::types::{Field, MessageType, Shape, TYPE_URL, Types, UNKNOWN_FIELDS, deeper};
 use super::well_known::{self, JsonForm, ScalarForm};
-use crate::schema::avro::decimal::Decimal;
+use crate::schema::decimal::Decimal;
 use crate::schema::json::{close, lossy_text, write_scalar};
-use crate::schema::{Anomaly, AnomalyKind, DataError};
+use crate::schema::{Anomaly, AnomalyKind, DataError, DecodeOptions, marks};
 
 /// Field names and defaults make the JSON larger than the payload, by a factor that the schema
 /// chooses.
@@ -29,13 +29,15 @@ const TRUNCATED: &str = "truncated or invalid data";
 pub(super) fn decode(
     types: &Types,
     indexes: &[usize],
+    DecodeOptions { marks_invalid_utf8, .. }: DecodeOptions<'_>,
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<Anomaly>, DataError> {
     let mut stack = Vec::with_capacity(24);
     stack.push(Occurrence { bytes: payload, ..Occurrence::default() });
     let out_len_max = out.len() + OUTPUT_BYTES_MAX;
-    let mut decoder = Decoder { types, stack, out, out_len_max, wrong_wire_type: None };
+    let mut decoder =
+        Decoder { types, stack, out, out_len_max, marks_invalid_utf8, wrong_wire_type: None };
     decoder.message(types.at(indexes)?, 0..1, 0)?;
     Ok(decoder.wrong_wire_type.map(|error| Anomaly { kind: AnomalyKind::WireType, error }))
 }
@@ -60,6 +62,7 @@ struct Decoder<'a> {
     stack: Vec<Occurrence<'a>>,
     out: &'a mut Vec<u8>,
     out_len_max: usize,
+    marks_invalid_utf8: bool,
     /// The first field whose wire type differs from its declaration.
     wrong_wire_type: Option<DataError>,
 }
@@ -249,7 +252,7 @@ impl<'a> Decoder<'a> {
     fn value(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
         match self.types.of(field) {
             Some(message) => self.message(message, occurrences, depth)?,
-            None => write_value(field, self.last(occurrences), self.out)?,
+            None => write_value(field, self.last(occurrences), self.marks_invalid_utf8, self.out)?,
         }
         self.check_size()
     }
@@ -273,7 +276,7 @@ impl<'a> Decoder<'a> {
             while is_packed && !bytes.is_empty() {
                 let item = read(&mut bytes, field.number, field.wire_type)
                     .ok_or_else(|| field.mismatch(TRUNCATED))?;
-                write_value(field, item, self.out)?;
+                write_value(field, item, self.marks_invalid_utf8, self.out)?;
                 self.out.push(b',');
                 self.check_size()?;
             }
@@ -316,7 +319,7 @@ impl<'a> Decoder<'a> {
         let url = self.last(self.find(all, 0));
         let content = self.find(all, 1).next_back().map_or(0..0, |last| last..last + 1);
         self.key(TYPE_URL);
-        write_value(&any.fields[0], url, self.out)?;
+        write_value(&any.fields[0], url, self.marks_invalid_utf8, self.out)?;
         self.out.push(b',');
         match self.types.by_url(&String::from_utf8_lossy(url.bytes)) {
             Some(message) if message.form == JsonForm::Object => {
@@ -386,6 +389,7 @@ fn read<'a>(input: &mut &'a [u8], number: u32, wire_type: WireType) -> Option<Oc
 fn write_value(
     field: &Field,
     Occurrence { bits, bytes, .. }: Occurrence<'_>,
+    marks_invalid_utf8: bool,
     out: &mut Vec<u8>,
 ) -> Result<(), DataError> {
     let unzigzag = |bits: u64| (bits >> 1) as i64 ^ -((bits & 1) as i64);
@@ -405,10 +409,11 @@ fn write_value(
         Kind::Float => write_scalar(non_finite(float.into()), out),
         Kind::Double if double.is_finite() => write_scalar(double, out),
         Kind::Double => write_scalar(non_finite(double), out),
-        Kind::String if !field.requires_utf8 => write_scalar(&*lossy_text(bytes), out),
-        Kind::String => {
-            write_scalar(str::from_utf8(bytes).map_err(|_| field.mismatch("invalid UTF-8"))?, out)
+        Kind::String if field.requires_utf8 && str::from_utf8(bytes).is_err() => {
+            return Err(field.mismatch("invalid UTF-8"));
         }
+        Kind::String if marks_invalid_utf8 => write_scalar(&*marks::mark(bytes), out),
+        Kind::String => write_scalar(&*lossy_text(bytes), out),
         Kind::Bytes | Kind::Message(_) => write_scalar(STANDARD.encode(bytes), out),
         Kind::Enum(_) if field.is_null_value() => out.extend_from_slice(b"null"),
         Kind::Enum(values) => match values.get_value(bits as i32) {

@@ -24,8 +24,8 @@ pub(super) fn encode(
 ) -> Result<(), DataError> {
     let message = types.at(indexes)?;
     let json = Json::parse_data(json)?;
-    let mut encoder = Encoder { types, out };
-    if scalars == Scalars::Typed || json.members().is_empty() {
+    let mut encoder = Encoder { types, scalars, out };
+    if scalars != Scalars::CsvCells || json.members().is_empty() {
         return encoder.encode_message(message, &json, 0);
     }
     let typed = json.members().iter().map(|(name, cell)| {
@@ -58,6 +58,7 @@ fn typed_cell<'a>(types: &Types, field: &Field, cell: &'a str) -> Json<'a> {
 
 struct Encoder<'a> {
     types: &'a Types,
+    scalars: Scalars,
     out: &'a mut Vec<u8>,
 }
 
@@ -285,9 +286,8 @@ impl Encoder<'_> {
         let start = self.out.len();
         match self.types.of(field) {
             Some(message) => self.encode_message(message, json, depth)?,
-            None => {
-                write_value(field, json, self.out).ok_or_else(|| field.mismatch(json.describe()))?
-            }
+            None => write_value(field, json, self.scalars, self.out)
+                .ok_or_else(|| field.mismatch(json.describe()))?,
         }
         match field.wire_type {
             WireType::LengthDelimited => self.insert_length(start),
@@ -318,7 +318,7 @@ impl Encoder<'_> {
 }
 
 /// Writes a value that is not a message, without a length.
-fn write_value(field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Option<()> {
+fn write_value(field: &Field, json: &Json<'_>, scalars: Scalars, out: &mut Vec<u8>) -> Option<()> {
     let integer =
         || numeral(json).and_then(|text| text.parse::<i128>().ok().or_else(|| scaled(text, 0)));
     let int32 = || i32::try_from(integer()?).ok().map(i64::from);
@@ -327,7 +327,11 @@ fn write_value(field: &Field, json: &Json<'_>, out: &mut Vec<u8>) -> Option<()> 
 
     let bits = match (&field.kind, json) {
         (Kind::String, _) => {
-            out.extend_from_slice(json.as_str()?.as_bytes());
+            let bytes = scalars.bytes_of(json.as_str()?);
+            if scalars == Scalars::Marked && field.requires_utf8 {
+                str::from_utf8(&bytes).ok()?;
+            }
+            out.extend_from_slice(&bytes);
             return Some(());
         }
         (Kind::Bytes, _) => {

@@ -26,11 +26,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prost_reflect::{FieldDescriptor, FileDescriptor, MessageDescriptor, OneofDescriptor};
 
+use self::well_known::JsonForm;
 use super::error::excerpt;
 use super::{
     Anomaly, CompatibilityPolicy, DataError, Format, Incompatibility, Origin, ResolvedReference,
     Scalars, Schema, SchemaError,
 };
+use super::{Declaration, DecodeOptions};
 use crate::types::text::trim_boms;
 use print::MapEntries;
 use types::{Shape, Types};
@@ -105,20 +107,27 @@ impl Format for ProtobufSchema {
         self.file.messages().any(|message| message.get_field_by_name(name).is_some())
     }
 
-    fn declares(&self, indexes: &[usize], path: &[&str]) -> bool {
+    fn declares(&self, indexes: &[usize], path: &[&str]) -> Declaration {
         let types = self.types();
         let mut message = types.at(if indexes.is_empty() { &self.message } else { indexes }).ok();
         for name in path {
+            let parent = message.filter(|it| it.form == JsonForm::Object && !name.starts_with('@'));
+            let Some(parent) = parent else { return Declaration::Unknown };
             // Not `by_name`, which also has the JSON names that a decoded record never has.
-            let field = message.and_then(|it| it.fields.iter().find(|field| field.name == *name));
-            let Some(field) = field else { return false };
+            let field = parent.fields.iter().find(|field| field.name == *name);
+            let Some(field) = field else { return Declaration::Lacking };
             message = if field.shape == Shape::Map { None } else { types.of(field) };
         }
-        true
+        Declaration::Declared
     }
 
-    fn decode(&self, payload: &[u8], out: &mut Vec<u8>) -> Result<Option<Anomaly>, DataError> {
-        decode::decode(self.types(), &self.message, payload, out)
+    fn decode(
+        &self,
+        options: DecodeOptions<'_>,
+        payload: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Anomaly>, DataError> {
+        decode::decode(self.types(), &self.message, options, payload, out)
     }
 
     fn encode(&self, json: &[u8], scalars: Scalars, out: &mut Vec<u8>) -> Result<(), DataError> {
@@ -195,18 +204,20 @@ impl Schema {
         &self,
         indexes: &[usize],
         json: &[u8],
+        scalars: Scalars,
         out: &mut Vec<u8>,
     ) -> Result<(), DataError> {
         let schema = self
             .downcast::<ProtobufSchema>()
             .ok_or_else(|| DataError::new("a Protobuf schema", self.schema_type.name()))?;
-        encode::encode(schema.types(), indexes, json, Scalars::Typed, out)
+        encode::encode(schema.types(), indexes, json, scalars, out)
     }
 
     /// Like [`Self::decode`], for the Protobuf message at `indexes`. An empty list means the first.
     pub fn decode_message(
         &self,
         indexes: &[usize],
+        options: DecodeOptions<'_>,
         payload: &[u8],
         out: &mut Vec<u8>,
     ) -> Result<Option<Anomaly>, DataError> {
@@ -214,7 +225,7 @@ impl Schema {
             .downcast::<ProtobufSchema>()
             .ok_or_else(|| DataError::new("a Protobuf schema", self.schema_type.name()))?;
         let start = out.len();
-        let decoded = decode::decode(schema.types(), indexes, payload, out);
+        let decoded = decode::decode(schema.types(), indexes, options, payload, out);
         if decoded.is_err() {
             out.truncate(start);
         }

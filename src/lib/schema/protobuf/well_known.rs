@@ -4,7 +4,7 @@ use prost_reflect::prost::Message;
 use prost_reflect::prost::encoding::{bytes, int32, uint32};
 use prost_reflect::prost_types;
 
-use crate::schema::avro::decimal::Decimal;
+use crate::schema::decimal::Decimal;
 use crate::schema::json::write_scalar;
 
 const EPOCH: jiff::civil::DateTime = jiff::civil::datetime(1970, 1, 1, 0, 0, 0, 0);

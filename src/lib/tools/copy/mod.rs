@@ -15,6 +15,7 @@ mod run;
 mod write;
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use crate::client::{Acks, Cluster, TopicInfo};
 use crate::records::offset_expr::OffsetExpr;
@@ -43,7 +44,17 @@ pub trait Transform {
     /// Returns what to write for a record. An error stops the copy, unless it is
     /// [`ToolErrorKind::RecordRejected`] and the copy has a dead-letter topic.
     fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError>;
+
+    /// Returns whether it replaces every record, and is faster with many at a time.
+    fn is_parallel(&self) -> bool;
+
+    /// Calls `take` with what replaces each record, in order, until it returns `Break`.
+    fn apply_all<'r>(&mut self, records: &[RecordView<'r>], take: &mut TakeResults<'_, 'r>);
 }
+
+/// Receives the results of [`Transform::apply_all`] for one record.
+pub type TakeResults<'t, 'r> =
+    dyn FnMut(Result<Vec<InputRecord<'r>>, ToolError>) -> ControlFlow<()> + 't;
 
 /// The result of a [`Transform`].
 #[derive(Debug)]

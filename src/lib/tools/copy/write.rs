@@ -25,6 +25,9 @@ const REUSED_GZIP_BYTES_MIN: usize = 8 << 10;
 const REUSED_BYTES_MIN: usize = 64 << 10;
 const REUSED_SLOW_BYTES_MIN: usize = 256 << 10;
 
+/// A parallel transform gets the records of about this many decompressed bytes at a time.
+const GROUP_BYTES: usize = 2 << 20;
+
 /// Why the rest of a fetch is not copied.
 enum Stop {
     /// The end offset is reached.
@@ -120,11 +123,62 @@ impl Copier<'_> {
 
 impl FetchWriter<'_, '_> {
     fn write_all(&mut self, mut transform: Option<&mut (dyn Transform + '_)>) -> Result<(), Stop> {
+        if let Some(transform) = transform.as_deref_mut().filter(|it| it.is_parallel()) {
+            return self.write_groups(transform);
+        }
         let fetched = self.fetched;
         for batch in fetched.batches() {
             self.write_batch(&batch.map_err(Stop::Corrupt)?, transform.as_deref_mut())?;
         }
         Ok(())
+    }
+
+    fn write_groups(&mut self, transform: &mut dyn Transform) -> Result<(), Stop> {
+        let fetched = self.fetched;
+        let mut group = Vec::new();
+        let mut group_bytes = 0;
+        for batch in fetched.batches() {
+            if batch.is_err() || group_bytes >= GROUP_BYTES {
+                self.write_group(&std::mem::take(&mut group), transform)?;
+                group_bytes = 0;
+            }
+            let batch = batch.map_err(Stop::Corrupt)?;
+            group_bytes += batch.bytes_len();
+            group.push(batch);
+        }
+        self.write_group(&group, transform)
+    }
+
+    fn write_group(
+        &mut self,
+        batches: &[FetchedBatch<'_>],
+        transform: &mut dyn Transform,
+    ) -> Result<(), Stop> {
+        let mut records = Vec::new();
+        let collected = batches.iter().flat_map(FetchedBatch::records).try_for_each(|record| {
+            let record = record.map_err(Stop::Corrupt)?;
+            if record.offset >= self.end {
+                return Err(Stop::End);
+            }
+            records.push(record);
+            Ok(())
+        });
+        let fetched = self.fetched;
+        let headers = Vec::from_iter(records.iter().map(HeaderView::all));
+        let views = records.iter().zip(&headers);
+        let views = Vec::from_iter(views.map(|(record, all)| RecordView::of(fetched, record, all)));
+
+        let mut sources = records.iter();
+        let mut written = Ok(());
+        transform.apply_all(&views, &mut |results| {
+            let source = sources.next().expect("each record has one outcome");
+            written = match results {
+                Ok(results) => self.write_results(&results, source),
+                Err(error) => self.set_aside(source, Stop::Failed(error)),
+            };
+            if written.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        written.and(collected)
     }
 
     fn write_batch(

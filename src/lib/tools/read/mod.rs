@@ -11,6 +11,7 @@ pub mod pipeline;
 pub mod scan;
 pub mod snapshot;
 pub mod source;
+pub mod survey;
 pub mod time_range;
 
 pub use owned_record::OwnedRecord;

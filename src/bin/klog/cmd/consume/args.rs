@@ -159,6 +159,12 @@ pub struct ConsumeArgs {
     /// -J. An error in the expression stops the command, unless --on-error is skip.
     #[arg(long, value_name = "EXPR")]
     pub jq: Option<String>,
+    /// Edit each record with a jq expression
+    ///
+    /// As in 'klog topic copy', for example 'del(.value.email)'. The output flags and --jq get the
+    /// edited record. A value with a schema is printed as JSON.
+    #[arg(long, value_name = "EXPR", hide_short_help = true)]
+    pub map: Option<String>,
     /// With -J, print values as text (default) or json
     ///
     /// 'json' embeds JSON values instead of quoting them.

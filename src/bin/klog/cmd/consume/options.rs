@@ -11,8 +11,9 @@ use klog::internal::records::output::OutputFormat;
 use klog::internal::records::terminal::Rendering;
 use klog::internal::records::time::now_ms;
 use klog::internal::registry::serdes::Decoding;
+use klog::internal::schema::Fields;
 use klog::internal::tools::read::pipeline::{
-    Decodings, Expression, Need, Needs, Nesting, Pipeline, Presentation,
+    Decodings, Expression, Map, Need, Needs, Nesting, Pipeline, Presentation,
 };
 use klog::internal::tools::read::source::Subscription;
 use klog::internal::tools::read::time_range::TimeFilter;
@@ -114,6 +115,14 @@ impl Options {
             decodings.value.get_or_insert(Decoding::Raw);
         }
         pipeline.output = presentation(args, &layout, jq.as_ref(), &pipeline.decodings);
+        if let Some(jq) = &jq {
+            pipeline.output_fields = Fields::NONE;
+            pipeline.add_output(jq);
+        }
+        if let Some(code) = &args.map {
+            args.pipeline.allow_map()?;
+            pipeline.show_edits(Map::parse(code)?);
+        }
         args.pipeline.find_registry(&mut pipeline, ctx)?;
         Ok(Options {
             topics,
@@ -146,9 +155,9 @@ impl Options {
         self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
-    /// Returns whether a filter or `--jq` selects the records.
+    /// Returns whether a filter, `--map` or `--jq` selects the records.
     pub fn is_search(&self) -> bool {
-        !self.pipeline.selection.is_empty() || self.jq.is_some()
+        !self.pipeline.selection.is_empty() || self.pipeline.map.is_some() || self.jq.is_some()
     }
 }
 
@@ -195,7 +204,7 @@ fn presentation(
         (Some(ValueType::Json), _) | (None, Some(_)) => Nesting::Always,
         (None, None) => Nesting::Decoded,
     };
-    Presentation { needs, nesting, quotes_line_breaks: !is_structured }
+    Presentation { needs, nesting, quotes_line_breaks: !is_structured, shows_edits: false }
 }
 
 fn exits(args: &ConsumeArgs) -> bool {

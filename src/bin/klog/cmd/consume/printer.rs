@@ -62,6 +62,7 @@ impl<'a> Printer<'a> {
         let has_deserializer =
             decodings.registry.is_some() || decodings.key.is_some() || decodings.value.is_some();
         let is_expensive = jq.is_some()
+            || pipeline.map.is_some()
             || !pipeline.selection.conditions.is_empty()
             || (has_deserializer && pipeline.decodes());
         let is_independent = match &self.options.layout {
@@ -130,8 +131,10 @@ impl<'a> Printer<'a> {
 
     fn view_matches(&mut self, view: &RecordView<'_>) -> bool {
         let options = self.options;
+        let mut has_result = false;
         let result = self.worker.process(view, |mut selected| {
-            Ok(run_jq(options, &mut selected)?.is_none_or(|results| !results.is_empty()))
+            has_result |= run_jq(options, &mut selected)?.is_none_or(|results| !results.is_empty());
+            Ok(has_result)
         });
         // A record on which decoding or an expression fails is kept, so that printing it reports
         // the error. Printing also counts the problems of a record that is kept.
@@ -155,17 +158,24 @@ impl<'a> Printer<'a> {
         let Printer { options, worker, csv, .. } = self;
         let start = buffer.len();
         let view = RecordView { index: self.printed, ..*view };
+        // `--map` can give several records for one.
+        let mut written = Ok(false);
         let processed = worker.process(&view, |mut selected| {
-            Ok(match run_jq(options, &mut selected)? {
+            let Ok(is_printed) = written else { return Ok(()) };
+            let outcome = match run_jq(options, &mut selected)? {
                 Some(results) => write_results(buffer, options, csv, &selected.view, &results),
                 None => write_record(buffer, options, csv, &selected).map(|()| true),
-            })
+            };
+            written = outcome.map(|has_output| has_output || is_printed);
+            Ok(())
         });
-        match processed {
+        if !matches!(processed, Ok(Some(()))) || written.is_err() {
+            buffer.truncate(start);
+        }
+        match processed.map(|output| output.map(|()| written)) {
             Ok(None | Some(Ok(false))) => return false,
             Ok(Some(Ok(true))) => self.printed += 1,
             Ok(Some(Err(failure))) => {
-                buffer.truncate(start);
                 if options.pipeline.on_error == OnError::Skip {
                     worker.skip(failure.message);
                     return false;
@@ -212,8 +222,8 @@ fn run_jq(
     selected: &mut Selected<'_>,
 ) -> Result<Option<Vec<JqResult>>, PipelineError> {
     let Some(jq) = &options.jq else { return Ok(None) };
-    let Selected { view, embed, problems, .. } = selected;
-    jq.evaluate(view, problems, |filter| filter.run(view, *embed)).map(Some)
+    let input = selected.input();
+    jq.evaluate(&selected.view, selected.problems, |filter| filter.run(&input)).map(Some)
 }
 
 fn write_record(

@@ -16,7 +16,7 @@ use super::options::{AUTO_COMMIT, Options};
 use super::sink::Sink;
 use super::tail::TailSearch;
 use super::{last_per_key, poll, processed, selection, share, watcher_process};
-use crate::cmd::pipeline::narrow;
+use crate::cmd::pipeline::{check_names, narrow};
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
 use crate::session::{self, CommandProperties, Session};
@@ -79,6 +79,7 @@ fn consume(
         Some(backlog) if options.topics.is_empty() => backlog.topics(&session)?,
         Some(_) | None => selection::topics(&session, &options, mode.group().is_some())?,
     };
+    check_names(&options.pipeline, &session, &topics)?;
     if let Mode::Tail(count) = *mode {
         return tail(&session, &options, &topics, count);
     }

@@ -102,11 +102,17 @@ pub struct ProduceArgs {
     pub encoding: Option<&'static Encoding>,
     #[command(flatten)]
     pub traffic: TrafficArgs,
+    /// Only records for which a jq expression is true
+    ///
+    /// As in 'klog consume', for example '.value.level != "debug"'. It runs before --map. If
+    /// repeated, all must be true.
+    #[arg(long = "where", value_name = "EXPR", hide_short_help = true)]
+    pub conditions: Vec<String>,
     /// Edit each record with a jq expression
     ///
     /// As in 'klog topic copy', for example '.key = .value.id | .value.source = "test"'. It runs
-    /// before the record is encoded with a schema. The first record, or --value-schema, must have
-    /// each field that EXPR deletes or updates. Write .value.email? for one that may be absent.
+    /// before the record is encoded with a schema. A name that seems to be misspelled is an error,
+    /// unless a ? follows it.
     #[arg(long, value_name = "EXPR", hide_short_help = true)]
     pub map: Option<String>,
     /// With --input, take the key from this field

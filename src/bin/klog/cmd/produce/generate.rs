@@ -114,7 +114,7 @@ impl<'a> GeneratedInput<'a> {
                 (None, None) => Keys::None,
             };
 
-        let needs_json = options.tee.is_some() || options.map.is_some();
+        let needs_json = options.tee.is_some() || options.pipeline.is_some();
         let sends_avro = !needs_json && encoder.expect_avro_values();
         Ok(Some(GeneratedInput { options, fields, values, keys, sends_avro, start_ms }))
     }

@@ -1,11 +1,12 @@
-//! `produce --map`: edits each record before it is encoded.
+//! `produce --where` and `--map`: selects and edits each record before it is encoded.
 
+use klog::internal::records::input::{ParseStep, RecordParser};
 use klog::internal::records::record::{
     BatchMetadata, HeaderView, InputRecord, LogOffsets, RecordView,
 };
 use klog::internal::records::time::now_ms;
 use klog::internal::schema::Schema;
-use klog::internal::tools::read::pipeline::{Decodings, Pipeline, PipelineError, Worker};
+use klog::internal::tools::read::pipeline::{Pipeline, PipelineError, Worker};
 
 use super::options::Options;
 
@@ -15,15 +16,32 @@ pub struct RecordMapper<'a> {
 }
 
 impl<'a> RecordMapper<'a> {
-    /// Returns `None` without `--map`. `schema` is that of the values.
+    /// Returns `None` without these flags. `schema` is that of the values.
     pub fn new(options: &'a Options, schema: Option<&Schema>) -> Option<RecordMapper<'a>> {
-        let mut map = options.map.clone()?;
-        if let Some(schema) = schema {
-            map.expect_values(schema);
-        }
-        let pipeline =
-            Pipeline { map: Some(map), decodings: Decodings::raw(), ..Pipeline::default() };
+        let pipeline = Pipeline { value_schema: schema.cloned(), ..options.pipeline.clone()? };
         Some(RecordMapper { options, worker: pipeline.worker() })
+    }
+
+    /// Fails if the records at the start of the input show that a name is wrong.
+    pub fn check_names(&mut self, mut input: &[u8]) -> Result<(), PipelineError> {
+        // The first row has every column.
+        if self.options.has_cells() {
+            return Ok(());
+        }
+        let mut parser = RecordParser::new(&self.options.framing);
+        while !self.worker.has_found_names() {
+            let consumed = match parser.step(input, false) {
+                Ok(ParseStep::Record(record, consumed)) => {
+                    let headers = headers_of(&record);
+                    self.worker.survey(&view_of(self.options, &record, &headers));
+                    consumed
+                }
+                Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => consumed,
+                Ok(ParseStep::More) | Err(_) => break,
+            };
+            input = &input[consumed..];
+        }
+        self.worker.verify_names("the first records of the input")
     }
 
     /// Returns the records that replace `record`, or why it cannot be edited.
@@ -31,32 +49,39 @@ impl<'a> RecordMapper<'a> {
         &mut self,
         record: &InputRecord<'_>,
     ) -> Result<Vec<InputRecord<'static>>, PipelineError> {
-        let options = self.options;
-        let headers = record.headers.iter();
-        let headers = Vec::from_iter(
-            headers.map(|(name, value)| HeaderView { name, value: value.as_deref() }),
-        );
-        let topic = options.topic.as_ref().map(|topic| topic.as_str()).or(record.topic.as_deref());
-        let timestamp = options.timestamp.map(|time| time.0).or(record.timestamp);
-        let view = RecordView {
-            topic: topic.unwrap_or_default(),
-            partition: record.partition.unwrap_or(-1),
-            offset: -1,
-            timestamp: timestamp.unwrap_or_else(now_ms),
-            batch: BatchMetadata::default(),
-            key: record.key.as_deref().or(options.key.as_deref()),
-            value: record
-                .value
-                .as_deref()
-                .filter(|value| !(options.empty_is_null && value.is_empty())),
-            headers: &headers,
-            offsets: LogOffsets::default(),
-            index: 0,
-        };
-
-        let edited = self.worker.map(&view)?;
+        let headers = headers_of(record);
+        let edited = self.worker.map(&view_of(self.options, record, &headers))?;
         let with_topic =
             |edited| InputRecord { topic: record.topic.clone(), ..edited }.into_owned();
         Ok(edited.into_iter().map(with_topic).collect())
+    }
+}
+
+fn headers_of<'r>(record: &'r InputRecord<'_>) -> Vec<HeaderView<'r>> {
+    record
+        .headers
+        .iter()
+        .map(|(name, value)| HeaderView { name, value: value.as_deref() })
+        .collect()
+}
+
+fn view_of<'r>(
+    options: &'r Options,
+    record: &'r InputRecord<'_>,
+    headers: &'r [HeaderView<'r>],
+) -> RecordView<'r> {
+    let topic = options.topic.as_ref().map(|topic| topic.as_str()).or(record.topic.as_deref());
+    let timestamp = options.timestamp.map(|time| time.0).or(record.timestamp);
+    RecordView {
+        topic: topic.unwrap_or_default(),
+        partition: record.partition.unwrap_or(-1),
+        offset: -1,
+        timestamp: timestamp.unwrap_or_else(now_ms),
+        batch: BatchMetadata::default(),
+        key: record.key.as_deref().or(options.key.as_deref()),
+        value: record.value.as_deref().filter(|value| !(options.empty_is_null && value.is_empty())),
+        headers,
+        offsets: LogOffsets::default(),
+        index: 0,
     }
 }

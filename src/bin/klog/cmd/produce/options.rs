@@ -13,7 +13,7 @@ use klog::internal::records::input::{
 use klog::internal::records::output::OutputFormat;
 use klog::internal::schema::Scalars;
 use klog::internal::tools::follow::{FilePattern, LineSplitter};
-use klog::internal::tools::read::pipeline::Map;
+use klog::internal::tools::read::pipeline::{Decodings, Expression, Map, OnError, Pipeline};
 use klog::internal::tools::write::target::{CreateSpec, OnExpired};
 use klog::types::{PartitionIndex, TopicName, WallMs};
 
@@ -36,7 +36,8 @@ pub struct Options {
     pub encoding: Option<&'static Encoding>,
     pub columns: Option<Vec<String>>,
     pub traffic: Traffic,
-    pub map: Option<Map>,
+    /// `--where` and `--map`.
+    pub pipeline: Option<Pipeline>,
     /// How CSV cells spell numbers and dates.
     pub locale: CellLocale,
     pub key_schema: Option<String>,
@@ -133,6 +134,7 @@ impl Options {
     pub fn new(args: ProduceArgs, json: bool) -> anyhow::Result<Options> {
         let topic = topic(&args)?;
         let framing = framing(&args)?;
+        let pipeline = pipeline(&args)?;
         if topic.is_none() && !matches!(framing, Framing::JsonLines | Framing::Format(_)) {
             return Err(Failure::usage("no topic was given")
                 .hint("usage: klog produce TOPIC")
@@ -180,7 +182,7 @@ impl Options {
             timestamp: args.timestamp,
             rate: args.rate.or(traffic.default_rate),
             traffic,
-            map: args.map.as_deref().map(Map::parse).transpose()?,
+            pipeline,
             encoding: args.encoding,
             columns: args.columns,
             create: args.create,
@@ -283,6 +285,18 @@ fn txn(args: &ProduceArgs, topic: Option<&TopicName>) -> Result<Option<TxnOption
         }
         (Some(id), every) => Ok(Some(TxnOptions { id: id.clone(), every })),
     }
+}
+
+fn pipeline(args: &ProduceArgs) -> Result<Option<Pipeline>, Failure> {
+    if args.map.is_none() && args.conditions.is_empty() {
+        return Ok(None);
+    }
+    let mut pipeline = Pipeline { decodings: Decodings::raw(), ..Pipeline::default() };
+    for code in &args.conditions {
+        pipeline.selection.conditions.push(Expression::parse("--where", code, OnError::Fail)?);
+    }
+    pipeline.map = args.map.as_deref().map(Map::parse).transpose()?;
+    Ok(Some(pipeline))
 }
 
 fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {

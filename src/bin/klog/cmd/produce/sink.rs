@@ -69,7 +69,7 @@ impl<'a> Sink<'a> {
     ) -> anyhow::Result<Sink<'a>> {
         let options = delivery.options;
         let mut value_schema = encoder.value_schema().cloned();
-        if (options.has_cells() || options.map.is_some())
+        if (options.has_cells() || options.pipeline.is_some())
             && let (None, Some(target)) = (&value_schema, delivery.fixed_target())
         {
             value_schema = target.value_schema()?.cloned();
@@ -116,12 +116,17 @@ impl<'a> Sink<'a> {
         }
     }
 
-    /// Takes the first bytes of the input, if its records may have partitions or schema ids.
-    pub fn look_ahead(&mut self, bytes: &[u8]) {
+    /// Takes the first bytes of the input, for the names in expressions or for the partitions and
+    /// schema ids of its records.
+    pub fn look_ahead(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        let first = &bytes[..bytes.len().min(LOOKAHEAD_BYTES_MAX)];
         let is_dump = matches!(self.options.framing, Framing::JsonLines | Framing::Format(_));
-        if is_dump && self.mapper.is_none() {
-            self.lookahead = Some(bytes[..bytes.len().min(LOOKAHEAD_BYTES_MAX)].to_vec());
+        match &mut self.mapper {
+            Some(mapper) => mapper.check_names(first)?,
+            None if is_dump => self.lookahead = Some(first.to_vec()),
+            None => {}
         }
+        Ok(())
     }
 
     /// Sends a record. `number` counts from 1, `input` is the text that the record was parsed from,

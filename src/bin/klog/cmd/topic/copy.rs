@@ -148,7 +148,7 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     plan.wait_for_source().map_err(|error| clusters.source_error(error.into()))?;
 
-    fields::check(&plan, &mut filter, clusters.source.endpoint(), out)?;
+    fields::check(&plan, &filter, &clusters.source)?;
     transform::set_schemas(&mut filter, &args, target_ctx.as_ref().unwrap_or(ctx))?;
     if args.dry_run {
         return preview::print(&plan, &mut filter, clusters.source.endpoint(), &args, ctx);

@@ -5,11 +5,13 @@ mod print;
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 
+use klog::client::ClientError;
 use klog::client::{Consumer, Fetched};
 use klog::internal::client::StoredBatch;
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::records::periods::Periods;
 use klog::internal::records::time::now_ms;
+use klog::internal::schema::Fields;
 use klog::internal::tools::copy::CLIENT_PROPERTIES;
 use klog::internal::tools::read::count::{Count, CountParams, Counted, Counter, Function, Rank};
 use klog::internal::tools::read::pipeline::{Expression, Problem};
@@ -18,6 +20,7 @@ use klog::internal::tools::read::source::{Ranges, Source};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 use klog::types::Offset;
+use klog::types::TopicName;
 
 use self::print::{Format, Printer};
 use super::copy::SourceWaitArgs;
@@ -177,6 +180,8 @@ fn run(args: CountArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(only) = pipeline::narrow(&mut params.pipeline, &session, &args.topic)? {
         tps.retain(|tp| tp.partition.get() == only);
     }
+    let topic = TopicName::new(&args.topic).map_err(ClientError::from)?;
+    pipeline::check_names(&params.pipeline, &session, &[topic])?;
     let started_ms = now_ms();
     let ranges =
         snapshot::ranges(session.endpoint(), &tps, filter.range, args.wait.timeout(), &out)?;
@@ -246,9 +251,10 @@ fn parse_params(
         memory_bytes_max: args.memory.bytes_max(),
     };
     let pipeline = &mut params.pipeline;
+    pipeline.output_fields = Fields::NONE;
     let mut parse = |flag: &'static str, code: &str| {
         let expression = Expression::parse(flag, code, pipeline.on_error)?;
-        pipeline.output.needs = pipeline.output.needs.max(expression.needs());
+        pipeline.add_output(&expression);
         Ok::<_, ToolError>(expression)
     };
     for code in args::unique(&args.by) {

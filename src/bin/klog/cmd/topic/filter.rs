@@ -6,9 +6,7 @@ use klog::internal::records::filter::Predicate;
 use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange, parse_offsets};
 use klog::internal::records::record::RecordView;
 use klog::internal::records::time::now_ms;
-use klog::internal::tools::read::pipeline::{
-    Expression, Map, Need, OnError, Pipeline, PipelineError,
-};
+use klog::internal::tools::read::pipeline::{Expression, Map, Need, Pipeline, PipelineError};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 use regex::Regex;
@@ -80,10 +78,8 @@ impl Filter {
 
         let map = map_flags.map(|flags| Map::parse(flags.code.unwrap_or("."))).transpose()?;
         let mut pipeline = Pipeline { map, ..args.pipeline.parse()? };
-        if pipeline.map.is_some() && pipeline.on_error == OnError::Raw {
-            let message =
-                "cannot use --on-error raw with --map: a record would be written unedited";
-            return Err(Failure::usage(message).hint("use --on-error skip").into());
+        if pipeline.map.is_some() {
+            args.pipeline.allow_map()?;
         }
         if let Some(code) = &args.jq {
             pipeline.selection.conditions.push(Expression::parse("--jq", code, pipeline.on_error)?);

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::copy::SourceWaitArgs;
 use super::filter::{Filter, FilterArgs};
 use crate::args::{self, ConfirmArgs, Partitions};
-use crate::cmd::pipeline::narrow;
+use crate::cmd::pipeline::{check_names, narrow};
 use crate::command::{Names, Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
@@ -186,6 +186,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let only = narrow(&mut filter.pipeline, &session, topic.as_str())?;
     let partitions = only.map(|partition| Partitions::from([partition])).or(args.partitions);
     let tps = session.partitions(topic.as_str(), partitions.as_ref())?;
+    check_names(&filter.pipeline, &session, std::slice::from_ref(&topic))?;
     let timeout = args.wait.timeout();
     let wait = log_end::wait_until_readable(&session.client, &tps, filter.range.to, timeout, &out);
     if let Some((_, error)) = session.block_on(wait)?.pop_first() {

@@ -17,6 +17,8 @@ pub(in crate::records::jq) enum Exception<'a> {
     Fatal(Box<Message<'a>>),
     /// The expression touched the record's `key` or `value`, which is not UTF-8.
     Unreadable(&'static str),
+    /// A result has data that the expression is meant to hide. This is the message.
+    Unmasked(Box<str>),
     /// `break`, with the identity of its label.
     Break(usize),
     /// The consumer of a generator needs no more outputs.

@@ -164,6 +164,7 @@ fn serve(
 ) -> Result<()> {
     let config = &browser.config;
     let params = ScanParams {
+        topic: &selection.topic,
         pipeline: config.pipeline.clone(),
         search: &selection.search,
         times: TimeFilter::default(),

@@ -6,10 +6,10 @@ use super::group::{NO_PERIOD, write_part};
 use super::{Count, CountParams, GroupTable, Totals};
 use crate::client::consumer::StoredBatch;
 use crate::client::{ConsumerRecord, Fetched};
-use crate::records::decimal::{DIGITS_MAX, Decimal};
-use crate::records::jq::{JqError, JqErrorKind, JqFilter, JqInput, JqValue};
+use crate::records::jq::{JqError, JqErrorKind, JqFilter, JqValue};
 use crate::records::record::{HeaderView, RecordView};
 use crate::records::text::excerpt;
+use crate::schema::{DIGITS_MAX, Decimal};
 use crate::tools::ToolError;
 use crate::tools::read::pipeline::{PipelineError, Problem, Selected, Worker};
 use crate::types::Offset;
@@ -167,9 +167,10 @@ impl Results {
     fn evaluate(
         &mut self,
         params: &CountParams,
-        Selected { view, embed, problems, .. }: Selected<'_>,
+        selected: Selected<'_>,
     ) -> Result<(), PipelineError> {
-        let input = JqInput::new(&view, embed);
+        let input = selected.input();
+        let Selected { view, problems, .. } = selected;
         // A tombstone has no fields to compute with, so it has no result where that fails.
         let run = |filter: &JqFilter, each: &mut dyn FnMut(JqValue<'_>)| match filter
             .values(&input, each)
@@ -234,15 +235,18 @@ fn number_of(value: JqValue<'_>) -> Result<Option<Decimal>, JqError> {
         |text: &str| failed(format!("'{}' is not a number", excerpt(text.as_bytes())));
     let number = match value {
         JqValue::Null => return Ok(None),
-        JqValue::Number(text) => Decimal::parse(text)
+        // An empty cell of a CSV file.
+        JqValue::Text(text) if text.trim().is_empty() => return Ok(None),
+        JqValue::Number(text) => Decimal::parse_plain(text)
             .ok_or_else(|| failed(format!("a number has more than {DIGITS_MAX} digits"))),
-        JqValue::Text(text) => Decimal::parse(text).ok_or_else(|| not_a_number(text)),
+        JqValue::Text(text) => Decimal::parse_plain(text.trim()).ok_or_else(|| not_a_number(text)),
         JqValue::Bool(flag) => Err(not_a_number(&flag.to_string())),
         JqValue::Json(json) => Err(not_a_number(json)),
     };
     number.map(Some)
 }
 
+/// The error is outside the expression, so `try` cannot catch it.
 fn failed(message: String) -> JqError {
-    JqError { kind: JqErrorKind::Failed, message }
+    JqError { kind: JqErrorKind::Fatal, message }
 }

@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::{CountParams, Totals};
 use crate::records::canonical_json;
-use crate::records::decimal::Decimal;
 use crate::records::jq::JqValue;
+use crate::schema::Decimal;
 
 /// Stands for the period of a record without a valid timestamp, and sorts after all others.
 pub(super) const NO_PERIOD: i64 = i64::MAX;

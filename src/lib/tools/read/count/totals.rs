@@ -2,7 +2,7 @@
 
 use super::CountParams;
 use crate::client::ConsumerRecord;
-use crate::records::decimal::Decimal;
+use crate::schema::Decimal;
 
 /// How the results of an expression are combined. Null does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

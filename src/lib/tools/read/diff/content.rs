@@ -4,7 +4,7 @@ use std::hash::Hasher as _;
 
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
-use super::{DiffMode, Digest};
+use super::{DiffMode, Digest, Entry};
 use crate::client::ConsumerRecord;
 use crate::records::canonical_json;
 use crate::registry::RegistryClient;
@@ -42,7 +42,6 @@ pub(super) struct ContentReader {
 }
 
 struct PartReader {
-    part: RecordPart,
     /// `None` if stored bytes are compared.
     deserializer: Option<Deserializer>,
     decoded: Vec<u8>,
@@ -52,7 +51,6 @@ struct PartReader {
 impl ContentReader {
     pub fn new(topic: &str, registry: Option<&RegistryClient>, is_raw: bool) -> ContentReader {
         let reader = |part| PartReader {
-            part,
             deserializer: (!is_raw)
                 .then(|| Deserializer::new(part, Decoding::Auto, registry.cloned())),
             decoded: Vec::new(),
@@ -65,22 +63,36 @@ impl ContentReader {
         }
     }
 
-    pub fn digest(
+    /// Also returns the value if the digest is that of its schema and its bytes.
+    pub fn digest<'r>(
         &mut self,
-        record: &ConsumerRecord<'_>,
+        record: &ConsumerRecord<'r>,
         mode: DiffMode,
         hasher: SipHasher13,
-    ) -> Result<Digest, SerdeError> {
-        let key = self.key.read(&self.topic, record.key, record)?;
-        let value = self.value.read(&self.topic, record.value, record)?;
-        let mut digest = Digest {
-            key: key.hash(hasher),
-            value: value.hash(hasher),
-            headers: 0,
-            timestamp_ms: 0,
+    ) -> Result<(Digest, Option<&'r [u8]>), SerdeError> {
+        let key = self.key.read(&self.topic, record.key, id_header(record, RecordPart::Key))?;
+        let header = id_header(record, RecordPart::Value);
+        let identified = match (&mut self.value.deserializer, record.value, header) {
+            (Some(deserializer), Some(stored), None) => deserializer.identify(&self.topic, stored),
+            _ => None,
         };
+        let undecoded = identified.and(record.value);
+        let (value, value_hash) = match identified {
+            Some((schema, payload)) => {
+                let mut hasher = hasher;
+                hasher.write_u128(schema);
+                let value = Part::Stored(payload);
+                (value, value.hash(hasher))
+            }
+            None => {
+                let value = self.value.read(&self.topic, record.value, header)?;
+                (value, value.hash(hasher))
+            }
+        };
+        let mut digest =
+            Digest { key: key.hash(hasher), value: value_hash, headers: 0, timestamp_ms: 0 };
         let DiffMode::InOrder { compares_headers, compares_timestamps } = mode else {
-            return Ok(digest);
+            return Ok((digest, undecoded));
         };
         if compares_timestamps {
             digest.timestamp_ms = record.timestamp.map_or(-1, |time| time.0);
@@ -95,12 +107,21 @@ impl ContentReader {
             }
             digest.headers = hasher.finish128().as_u128();
         }
-        Ok(digest)
+        Ok((digest, undecoded))
+    }
+
+    /// Gives an entry the digest of its decoded value.
+    pub fn decode(&mut self, entry: &mut Entry, hasher: SipHasher13) -> Result<(), SerdeError> {
+        if let Some(stored) = entry.undecoded.take() {
+            entry.digest.value = self.value.read(&self.topic, Some(&stored), None)?.hash(hasher);
+        }
+        Ok(())
     }
 
     pub fn content(&mut self, record: &ConsumerRecord<'_>) -> Result<Content, SerdeError> {
-        let key = self.key.read(&self.topic, record.key, record)?;
-        let value = self.value.read(&self.topic, record.value, record)?;
+        let key = self.key.read(&self.topic, record.key, id_header(record, RecordPart::Key))?;
+        let value =
+            self.value.read(&self.topic, record.value, id_header(record, RecordPart::Value))?;
         let headers = headers(record, [key, value])
             .map(|(name, value)| (name.to_vec(), value.map(<[u8]>::to_vec)));
         Ok(Content {
@@ -117,15 +138,12 @@ impl PartReader {
         &'a mut self,
         topic: &str,
         stored: Option<&'a [u8]>,
-        record: &ConsumerRecord<'_>,
+        header: Option<&[u8]>,
     ) -> Result<Part<&'a [u8]>, SerdeError> {
         let Some(stored) = stored else { return Ok(Part::Null) };
         let Some(deserializer) = &mut self.deserializer else { return Ok(Part::Stored(stored)) };
-        let name = self.part.header().as_bytes();
-        let header = record.headers.filter(|header| header.key == name).last();
         self.decoded.clear();
-        match deserializer.decode(topic, stored, header.and_then(|it| it.value), &mut self.decoded)
-        {
+        match deserializer.decode(topic, stored, header, &mut self.decoded) {
             Ok(Some(decoded)) if decoded.is_json => {
                 self.canonical.clear();
                 canonical_json::write(&mut self.canonical, &self.decoded);
@@ -158,6 +176,11 @@ impl Part<&[u8]> {
             Part::Decoded(bytes) => Part::Decoded(bytes.to_vec()),
         }
     }
+}
+
+/// Returns the value of the header that names the schema of a part.
+fn id_header<'r>(record: &ConsumerRecord<'r>, part: RecordPart) -> Option<&'r [u8]> {
+    record.headers.filter(|header| header.key == part.header().as_bytes()).last()?.value
 }
 
 /// Returns the headers, without those that name the schema of a decoded key or value.

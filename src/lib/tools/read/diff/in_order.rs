@@ -26,7 +26,7 @@ fn compare_partition(sides: &mut [SideReader<'_>; 2], tally: &mut Tally) -> Resu
     loop {
         let counts = match [sides[0].peek(0)?, sides[1].peek(0)?] {
             [None, None] => return Ok(()),
-            [Some(a), Some(b)] if a.digest == b.digest => [1, 1],
+            [Some(a), Some(b)] if a == b => [1, 1],
             [Some(_), Some(_)] => records_before_match(sides)?,
             [Some(_), None] => [1, 0],
             [None, Some(_)] => [0, 1],
@@ -41,7 +41,7 @@ fn records_before_match(sides: &mut [SideReader<'_>; 2]) -> Result<[usize; 2], D
     let mut seen: [HashMap<Digest, usize, foldhash::fast::RandomState>; 2] = Default::default();
     let mut counts = [0; 2];
     for index in 0..LOOKAHEAD {
-        let digests = [sides[0].peek(index)?, sides[1].peek(index)?].map(|it| Some(it?.digest));
+        let digests = [sides[0].peek_decoded(index)?, sides[1].peek_decoded(index)?];
         match digests {
             [None, None] => return Ok(counts),
             [a, b] if a == b => return Ok([index; 2]),
@@ -62,7 +62,7 @@ fn records_before_match(sides: &mut [SideReader<'_>; 2]) -> Result<[usize; 2], D
     // Retention may have deleted more records from one topic than the search covers. Then all
     // searched records of the other topic are older.
     for (own, other) in [(0, 1), (1, 0)] {
-        let first = sides[other].entries[0];
+        let first = &sides[other].entries[0];
         let is_older = sides[own].entries[counts[own] - 1].timestamp_ms < first.timestamp_ms;
         if is_older && sides[own].entries[0].digest.value != first.digest.value {
             counts[other] = 0;
@@ -83,10 +83,10 @@ fn take(sides: &mut [SideReader<'_>; 2], mut counts: [usize; 2], tally: &mut Tal
         let mut pair = [None; 2];
         for (index, side) in sides.iter_mut().enumerate() {
             if has_same_key || takes[index] {
-                pair[index] = side.entries.pop_front();
+                pair[index] = side.entries.pop_front().map(|entry| (entry.digest, entry.position));
                 counts[index] -= 1;
             }
         }
-        tally.add(pair.each_ref().map(Option::as_ref));
+        tally.add(pair);
     }
 }

@@ -158,13 +158,16 @@ struct Digest {
 }
 
 /// A record that was read.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Entry {
     digest: Digest,
     position: Position,
     timestamp_ms: i64,
     has_key: bool,
     is_tombstone: bool,
+    /// The stored value, as long as the digest is that of its schema and its bytes. If those are
+    /// equal, nothing needs to be decoded.
+    undecoded: Option<Box<[u8]>>,
 }
 
 /// Counts the outcomes, and keeps the first differences.
@@ -175,10 +178,10 @@ struct Tally {
 
 impl Tally {
     /// Adds a pair of records, or one without a partner.
-    fn add(&mut self, pair: [Option<&Entry>; 2]) {
+    fn add(&mut self, pair: [Option<(Digest, Position)>; 2]) {
         let diff = &mut self.diff;
         match pair {
-            [Some(a), Some(b)] if a.digest == b.digest => {
+            [Some((a, _)), Some((b, _))] if a == b => {
                 diff.equal += 1;
                 return;
             }
@@ -191,10 +194,10 @@ impl Tally {
             return;
         }
         let fields = match pair {
-            [Some(a), Some(b)] => a.digest.differing_fields(&b.digest),
+            [Some((a, _)), Some((b, _))] => a.differing_fields(&b),
             _ => Vec::new(),
         };
-        let positions = pair.map(|entry| entry.map(|entry| entry.position));
+        let positions = pair.map(|record| record.map(|(_, position)| position));
         diff.differences.push(Difference { positions, fields, contents: [None, None] });
     }
 }

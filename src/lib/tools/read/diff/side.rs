@@ -1,16 +1,16 @@
 //! Reads one of the two topics, a partition at a time.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::{ControlFlow, Range};
 
 use super::content::{Content, ContentReader};
-use super::{DiffError, Entry, Position, Run};
-use crate::client::{Consumer, ConsumerRecord, Fetched};
+use super::{DiffError, Digest, Entry, Position, Run};
+use crate::client::{Consumer, Fetched};
 use crate::registry::RegistryClient;
 use crate::registry::serdes::SerdeError;
 use crate::tools::read::source::{Ranges, Source};
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicName, TopicPartition};
+use crate::types::{CollectMap as _, Offset, PartitionIndex, TopicName, TopicPartition};
 
 /// A topic to compare.
 pub struct DiffTopic<'a> {
@@ -59,14 +59,41 @@ impl<'a> SideReader<'a> {
         Ok(true)
     }
 
-    /// Returns the record at an index of `entries`, or `None` if the partition ends before it.
+    /// Returns the digest at an index of `entries`, or `None` if the partition ends before it.
     #[inline]
-    pub fn peek(&mut self, index: usize) -> Result<Option<Entry>, DiffError> {
+    pub fn peek(&mut self, index: usize) -> Result<Option<Digest>, DiffError> {
         while self.entries.len() <= index {
             let Some((fetched, end)) = self.next_fetch()? else { return Ok(None) };
             self.add_entries(&fetched, end).map_err(|error| self.error(error))?;
         }
-        Ok(Some(self.entries[index]))
+        Ok(Some(self.entries[index].digest))
+    }
+
+    /// Like [`SideReader::peek`], for a digest that does not depend on how the value is encoded.
+    pub fn peek_decoded(&mut self, index: usize) -> Result<Option<Digest>, DiffError> {
+        self.peek(index)?;
+        let Some(entry) = self.entries.get_mut(index) else { return Ok(None) };
+        let digest = self.contents.decode(entry, self.run.hasher).map(|()| entry.digest);
+        let position = entry.position;
+        digest.map(Some).map_err(|error| self.error(self.undecodable(position, &error)))
+    }
+
+    /// Makes the digest of an entry independent of how its value is encoded.
+    pub fn decode(&mut self, entry: &mut Entry) -> Result<(), DiffError> {
+        let decoded = self.contents.decode(entry, self.run.hasher);
+        decoded.map_err(|error| self.error(self.undecodable(entry.position, &error)))
+    }
+
+    /// Removes the next record of the current partition.
+    pub fn pop(&mut self) -> Result<Option<Entry>, DiffError> {
+        self.peek(0)?;
+        Ok(self.entries.pop_front())
+    }
+
+    /// Makes these ranges the partitions that have not been started.
+    pub fn read_again(&mut self, ranges: BTreeMap<PartitionIndex, Range<Offset>>) {
+        let tp = |partition| TopicPartition { topic: self.name.clone(), partition };
+        self.unread = ranges.into_iter().map(|(index, range)| (tp(index), range)).collect_map();
     }
 
     /// Reads a record again. Returns `None` if it was deleted.
@@ -80,7 +107,7 @@ impl<'a> SideReader<'a> {
                 return ControlFlow::Break(None);
             }
             let content = self.contents.content(record);
-            ControlFlow::Break(Some(content.map_err(|error| undecodable(&fetched, record, &error))))
+            ControlFlow::Break(Some(content.map_err(|error| self.undecodable(position, &error))))
         });
         let content = flow.map_err(|error| self.error(error.into()))?.break_value().flatten();
         content.transpose().map_err(|error| self.error(error))
@@ -116,15 +143,17 @@ impl<'a> SideReader<'a> {
             if !params.times.contains(timestamp_ms) {
                 return ControlFlow::Continue(());
             }
+            let position = Position { partition: tp.partition, offset: record.offset };
             match self.contents.digest(record, params.mode, *hasher) {
-                Ok(digest) => self.entries.push_back(Entry {
+                Ok((digest, undecoded)) => self.entries.push_back(Entry {
                     digest,
-                    position: Position { partition: tp.partition, offset: record.offset },
+                    undecoded: undecoded.map(Box::from),
+                    position,
                     timestamp_ms,
                     has_key: record.key.is_some(),
                     is_tombstone: record.value.is_none(),
                 }),
-                Err(error) => return ControlFlow::Break(Err(undecodable(fetched, record, &error))),
+                Err(error) => return ControlFlow::Break(Err(self.undecodable(position, &error))),
             }
             ControlFlow::Continue(())
         })?;
@@ -134,10 +163,14 @@ impl<'a> SideReader<'a> {
         progress(offsets_count.get());
         flow.break_value().unwrap_or(Ok(()))
     }
-}
 
-fn undecodable(fetched: &Fetched, record: &ConsumerRecord<'_>, error: &SerdeError) -> ToolError {
-    let message = format!("cannot decode {}, offset {}: {error}", fetched.tp(), record.offset);
-    ToolError::new(ToolErrorKind::Undecodable, message)
-        .hint("--raw compares the stored bytes without a schema registry")
+    fn undecodable(
+        &self,
+        Position { partition, offset }: Position,
+        error: &SerdeError,
+    ) -> ToolError {
+        let message = format!("cannot decode {}-{partition}, offset {offset}: {error}", self.name);
+        ToolError::new(ToolErrorKind::Undecodable, message)
+            .hint("--raw compares the stored bytes without a schema registry")
+    }
 }

@@ -1,5 +1,6 @@
 //! Decodes each part of a record at most once, when a stage first needs it.
 
+use super::Pipeline;
 use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind, at};
 use super::needs::{Need, Needs};
 use crate::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
@@ -11,7 +12,9 @@ use crate::registry::RegistryClient;
 use crate::registry::serdes::{
     Decoded, Decoding, Deserializer, RecordPart, SerdeError, has_schema_id,
 };
-use crate::schema::AnomalyKind;
+use crate::schema::{
+    AnomalyKind, Declaration, DecodeOptions, Fields, Schema, SchemaType, may_have_marks,
+};
 
 /// The deserializers of a pipeline.
 #[derive(Clone, Debug, Default)]
@@ -112,6 +115,9 @@ pub(super) struct Decoder {
     internal: Option<DecodedRecord>,
     /// Whether the current record is an application's, to which the deserializers apply.
     is_user_record: bool,
+    /// The part of the value that is enough for [`Decoder::require_fields`].
+    value_fields: Fields,
+    value_schema: Option<Schema>,
 }
 
 /// Decides what a failure means.
@@ -122,6 +128,8 @@ pub(super) struct Policy {
     /// Whether the record is edited and encoded again. Messages then must not quote it, and it must
     /// match its schema exactly, because the edit would not see the rest.
     pub edits: bool,
+    /// Whether bytes that are not UTF-8 must survive the edit.
+    marks_invalid_utf8: bool,
 }
 
 #[derive(Debug)]
@@ -131,6 +139,8 @@ pub(super) struct PartDecoder {
     pub deserializer: Deserializer,
     buffer: Vec<u8>,
     state: State,
+    /// Whether `buffer` may lack fields.
+    is_partial: bool,
 }
 
 #[derive(Debug)]
@@ -143,7 +153,8 @@ enum State {
 }
 
 impl Decoder {
-    pub fn new(decodings: &Decodings, on_error: OnError, edits: bool) -> Decoder {
+    pub fn new(pipeline: &Pipeline) -> Decoder {
+        let Pipeline { decodings, on_error, map, output, value_schema, .. } = pipeline;
         let part_decoder = |part, decoding: &Option<Decoding>| PartDecoder {
             part,
             choice: Choice::of(decoding.as_ref()),
@@ -154,6 +165,7 @@ impl Decoder {
             ),
             buffer: Vec::new(),
             state: State::Pending,
+            is_partial: false,
         };
         let headers = decodings.headers.iter().map(|(name, decoding)| {
             (name.clone(), Deserializer::new(RecordPart::Value, decoding.clone(), None))
@@ -161,13 +173,20 @@ impl Decoder {
         Decoder {
             key: part_decoder(RecordPart::Key, &decodings.key),
             value: part_decoder(RecordPart::Value, &decodings.value),
-            policy: Policy { on_error, has_registry: decodings.registry.is_some(), edits },
+            policy: Policy {
+                on_error: *on_error,
+                has_registry: decodings.registry.is_some(),
+                edits: map.is_some(),
+                marks_invalid_utf8: map.is_some() && !output.shows_edits,
+            },
             headers: headers.collect(),
             known_headers: decodings.known_headers,
             header_texts: Vec::new(),
             raw_internal: decodings.raw_internal,
             internal: None,
             is_user_record: true,
+            value_fields: pipeline.value_fields(),
+            value_schema: value_schema.clone(),
         }
     }
 
@@ -199,10 +218,35 @@ impl Decoder {
         needs: Needs,
         problems: &mut Vec<Problem>,
     ) -> Result<(), PipelineError> {
-        for (decoder, need) in [(&mut self.key, needs.key), (&mut self.value, needs.value)] {
+        self.decode(record, needs, true, problems)
+    }
+
+    /// Like [`Decoder::require`], for a stage whose fields are among [`Pipeline::value_fields`].
+    #[inline]
+    pub fn require_fields(
+        &mut self,
+        record: &RecordView<'_>,
+        needs: Needs,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        self.decode(record, needs, false, problems)
+    }
+
+    #[inline]
+    fn decode(
+        &mut self,
+        record: &RecordView<'_>,
+        needs: Needs,
+        is_whole: bool,
+        problems: &mut Vec<Problem>,
+    ) -> Result<(), PipelineError> {
+        let value_fields = if is_whole { &Fields::All } else { &self.value_fields };
+        for (decoder, need, fields) in
+            [(&mut self.key, needs.key, &Fields::All), (&mut self.value, needs.value, value_fields)]
+        {
             let need = decoder.choice.adjust(need);
             if need != Need::Unused && self.is_user_record {
-                decoder.require(record, need, self.policy, problems)?;
+                decoder.require(record, need, fields, self.policy, problems)?;
             }
         }
         Ok(())
@@ -243,13 +287,7 @@ impl Decoder {
             Some(decoded) => decoded.is_json && nesting != Nesting::Never,
             None => nesting == Nesting::Always,
         };
-        let embed = match (key.is_some_and(|decoded| decoded.is_json), nests_value) {
-            (false, false) => Embed::Nothing,
-            (false, true) => Embed::Value,
-            (true, false) => Embed::Key,
-            (true, true) => Embed::Both,
-        };
-        (view, embed)
+        (view, Embed::of([key.is_some_and(|decoded| decoded.is_json), nests_value]))
     }
 
     /// Returns how the key and the value in the view for these needs were decoded.
@@ -258,19 +296,31 @@ impl Decoder {
         [self.key.decoded(needs.key), self.value.decoded(needs.value)]
     }
 
-    /// Returns whether the schema of the decoded key or value declares a field, such as
+    /// Returns what the schema of the decoded key or value says about a field, such as
     /// `["value", "user", "email"]`.
-    pub fn declares(&self, record: &RecordView<'_>, path: &[&str]) -> bool {
-        let (decoder, path) = match path {
-            ["key", path @ ..] => (&self.key, path),
-            ["value", path @ ..] => (&self.value, path),
-            _ => return false,
+    pub fn declares(&self, record: &RecordView<'_>, path: &[&str]) -> Declaration {
+        let (decoder, path) = match (path, &self.value_schema) {
+            // The input may have more fields, which an edit removes.
+            (["value", path @ ..], Some(schema)) => {
+                return schema.declares(&[], path).max(Declaration::Unknown);
+            }
+            (["key", path @ ..], _) => (&self.key, path),
+            (["value", path @ ..], None) => (&self.value, path),
+            _ => return Declaration::Unknown,
         };
         let (State::Decoded(decoded), Some(bytes)) = (&decoder.state, stored(decoder.part, record))
         else {
-            return false;
+            return Declaration::Unknown;
         };
         decoder.deserializer.declares(*decoded, bytes, schema_header(decoder.part, record), path)
+    }
+
+    /// Returns whether the decoded key or value may have marks for bytes that are not UTF-8.
+    pub fn has_marks(&self) -> bool {
+        [&self.key, &self.value].into_iter().any(|PartDecoder { state, buffer, .. }| {
+            matches!(state, State::Decoded(decoded) if decoded.has_options())
+                && may_have_marks(buffer)
+        })
     }
 
     pub fn internal(&self) -> Option<&DecodedRecord> {
@@ -325,9 +375,14 @@ impl PartDecoder {
         }
     }
 
+    /// Returns whether the user has not said how to read the part.
+    pub fn is_automatic(&self) -> bool {
+        self.deserializer.is_auto()
+    }
+
     /// Returns whether the part names a schema, and the user has not said how to read it.
     pub fn may_have_schema(&self, record: &RecordView<'_>) -> bool {
-        self.deserializer.is_auto()
+        self.is_automatic()
             && stored(self.part, record)
                 .is_some_and(|bytes| has_schema_id(bytes, schema_header(self.part, record)))
     }
@@ -336,12 +391,18 @@ impl PartDecoder {
         &mut self,
         record: &RecordView<'_>,
         need: Need,
+        fields: &Fields,
         policy: Policy,
         problems: &mut Vec<Problem>,
     ) -> Result<(), PipelineError> {
         let part = self.part;
-        if matches!(self.state, State::Pending) {
-            self.state = self.decode(record, policy, problems);
+        let is_whole = matches!(fields, Fields::All);
+        if matches!(self.state, State::Pending) || (self.is_partial && is_whole) {
+            let options = DecodeOptions { fields, marks_invalid_utf8: policy.marks_invalid_utf8 };
+            self.state = self.decode(record, options, policy, problems);
+            self.is_partial = !is_whole
+                && matches!(self.state, State::Decoded(decoded)
+                    if decoded.schema.is_none_or(|(language, _)| language == SchemaType::Avro));
         }
         let error = match &self.state {
             State::Failed(error) => policy.error(&format!("the {part}"), record, error),
@@ -370,6 +431,7 @@ impl PartDecoder {
     fn decode(
         &mut self,
         record: &RecordView<'_>,
+        options: DecodeOptions<'_>,
         policy: Policy,
         problems: &mut Vec<Problem>,
     ) -> State {
@@ -377,7 +439,13 @@ impl PartDecoder {
         let Some(bytes) = stored(part, record) else { return State::Stored };
         let header = schema_header(part, record);
         self.buffer.clear();
-        match self.deserializer.decode_lenient(record.topic, bytes, header, &mut self.buffer) {
+        match self.deserializer.decode_lenient(
+            options,
+            record.topic,
+            bytes,
+            header,
+            &mut self.buffer,
+        ) {
             Ok(None) => State::Stored,
             Ok(Some((decoded, None))) => State::Decoded(decoded),
             Ok(Some((decoded, Some(anomaly)))) => {

@@ -58,7 +58,9 @@ pub enum PipelineErrorKind {
     /// A pipeline with a map cannot decode, evaluate or encode the record. The message quotes no
     /// data.
     Unmappable,
-    /// A map edits a field or header that seems to be misspelled.
+    /// A result still has data that its expression is meant to hide. The message quotes none.
+    Unmasked,
+    /// An expression uses a field or header that seems to be misspelled.
     UnknownField {
         /// Says how to accept the name.
         hint: String,
@@ -80,6 +82,7 @@ impl PipelineErrorKind {
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::Unreadable(_)
             | PipelineErrorKind::Expression { .. }
+            | PipelineErrorKind::Unmasked
             | PipelineErrorKind::Unmappable => true,
         }
     }

@@ -2,7 +2,7 @@
 
 use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind, at};
 use super::needs::{Need, Needs};
-use crate::records::jq::{JqError, JqErrorKind, JqFilter};
+use crate::records::jq::{JqError, JqErrorKind, JqFilter, JqInput};
 use crate::records::jsonl::Embed;
 use crate::records::record::RecordView;
 use crate::tools::ToolError;
@@ -11,7 +11,7 @@ use crate::tools::ToolError;
 #[derive(Clone, Debug)]
 pub struct Expression {
     pub(super) name: &'static str,
-    filter: JqFilter,
+    pub(super) filter: JqFilter,
     /// For [`OnError::Raw`]: the same expression, to which binary data is null.
     lenient: Option<JqFilter>,
     needs: Needs,
@@ -36,7 +36,7 @@ impl Expression {
         true
     }
 
-    fn new(name: &'static str, filter: JqFilter, on_error: OnError) -> Expression {
+    pub(super) fn new(name: &'static str, filter: JqFilter, on_error: OnError) -> Expression {
         Expression {
             name,
             lenient: (on_error == OnError::Raw).then(|| filter.lenient()),
@@ -78,7 +78,7 @@ impl Expression {
         embed: Embed,
         problems: &mut Vec<Problem>,
     ) -> Result<bool, PipelineError> {
-        self.evaluate(record, problems, |filter| filter.selects(record, embed))
+        self.evaluate(record, problems, |filter| filter.selects(&JqInput::new(record, embed)))
     }
 
     /// Calls `run` with the compiled expression, and names the record in its error. With
@@ -118,6 +118,10 @@ impl Expression {
                     "{name} edits the record{at}, but here it only selects: the record would stay \
                      unchanged"
                 ),
+            },
+            JqErrorKind::Unmasked => PipelineError {
+                kind: PipelineErrorKind::Unmasked,
+                message: format!("{name} would not mask the record{at}: {error}"),
             },
             JqErrorKind::Failed | JqErrorKind::Fatal => PipelineError {
                 kind: PipelineErrorKind::Expression {

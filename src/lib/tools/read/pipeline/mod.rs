@@ -9,18 +9,22 @@
 mod decode;
 mod error;
 mod expression;
+mod names;
 mod needs;
 mod reshape;
 mod select;
 
 use crate::records::internal::DecodedRecord;
+use crate::records::jq::{Declares, JqInput, NameCheck};
 use crate::records::jsonl::Embed;
 use crate::records::record::{InputRecord, RecordView};
 use crate::registry::serdes::Decoded;
+use crate::schema::{Fields, Schema};
 use decode::Decoder;
 pub use decode::{Decodings, Nesting};
 pub use error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind};
 pub use expression::Expression;
+use names::Names;
 pub use needs::{Need, Needs};
 pub use reshape::Map;
 pub use select::{KeyFilter, Sample, Selection};
@@ -38,6 +42,14 @@ pub struct Pipeline {
     pub map: Option<Map>,
     /// What happens to a bad record.
     pub on_error: OnError,
+    /// The names of the expressions that the caller runs on selected records, with their flags.
+    pub output_names: Vec<(&'static str, NameCheck)>,
+    /// All that the caller uses of a selected record. [`Pipeline::add_output`] widens it.
+    pub output_fields: Fields,
+    /// The schema that the values will get, if they are input.
+    pub value_schema: Option<Schema>,
+    /// Whether the names in expressions stay unchecked.
+    pub trusts_names: bool,
 }
 
 /// How a selected record is decoded for the caller.
@@ -49,6 +61,8 @@ pub struct Presentation {
     pub nesting: Nesting,
     /// Whether a decoded string with a line break becomes JSON, so that it stays one line.
     pub quotes_line_breaks: bool,
+    /// Whether the caller gets the results of the map, which are then not encoded again.
+    pub shows_edits: bool,
 }
 
 /// A record that has passed the filters.
@@ -61,6 +75,8 @@ pub struct Selected<'a> {
     pub decoded: [Option<Decoded>; 2],
     /// Set for a transaction marker, or a record of an internal topic.
     pub internal: Option<&'a DecodedRecord>,
+    /// What its schemas say about a field.
+    pub declares: Declares<'a>,
     /// The problems of this record, for [`Expression::evaluate`].
     pub problems: &'a mut Vec<Problem>,
 }
@@ -69,8 +85,7 @@ impl Pipeline {
     /// Creates the state for one thread.
     pub fn worker(&self) -> Worker {
         let mut pipeline = self.clone();
-        let edits = pipeline.map.is_some();
-        if edits {
+        if pipeline.map.is_some() {
             // An edit of stored bytes, or of a rendering that cannot be encoded again, could leave
             // in the record what it should remove.
             pipeline.decodings.raw_internal = true;
@@ -78,14 +93,55 @@ impl Pipeline {
                 pipeline.on_error = OnError::Fail;
             }
         }
-        let decoder = Decoder::new(&pipeline.decodings, pipeline.on_error, edits);
-        Worker { pipeline, decoder, problems: Vec::new() }
+        let decoder = Decoder::new(&pipeline);
+        Worker { names: Names::of(&pipeline), pipeline, decoder, problems: Vec::new() }
+    }
+
+    /// Notes that the caller runs an expression on each selected record.
+    pub fn add_output(&mut self, expression: &Expression) {
+        self.output.needs = self.output.needs.max(expression.needs());
+        self.output_names.push((expression.name, expression.filter.name_check().clone()));
+        self.output_fields.add(expression.filter.shown_fields());
+    }
+
+    /// Makes the results of a map the selected records. The parts that it needs stay decoded.
+    pub fn show_edits(&mut self, map: Map) {
+        self.output.needs = self.output.needs.max(map.needs());
+        self.output.shows_edits = true;
+        self.output.quotes_line_breaks = false;
+        // The caller's expressions run on other records than those of the topic.
+        self.output_names.clear();
+        self.map = Some(map);
+    }
+
+    /// Returns the check of each expression's names, with its flag.
+    pub(super) fn name_checks(&self) -> impl Iterator<Item = (&'static str, &NameCheck)> {
+        let map = self.map.iter().map(|map| &map.expression);
+        let stages = self.selection.conditions.iter().chain(map);
+        let own = stages.map(|expression| (expression.name, expression.filter.name_check()));
+        let all = own.chain(self.output_names.iter().map(|(flag, check)| (*flag, check)));
+        all.take(if self.trusts_names { 0 } else { usize::MAX })
+    }
+
+    /// Returns the part of a value that the conditions use, and the caller unless it uses all.
+    fn value_fields(&self) -> Fields {
+        let mut fields = Fields::NONE;
+        let conditions = self.selection.conditions.iter().map(|it| it.filter.deciding_fields());
+        for used in conditions.chain(self.partial_output()) {
+            fields.add(used.member("value").unwrap_or(&Fields::NONE));
+        }
+        fields
+    }
+
+    fn partial_output(&self) -> Option<&Fields> {
+        let is_whole = matches!(self.output_fields.member("value"), Some(Fields::All));
+        if is_whole || self.map.is_some() { None } else { Some(&self.output_fields) }
     }
 
     /// Returns a pipeline that maps the tombstone of any record that this one selects, or `None` if
     /// the key and the position alone decide about a record. It skips bad records.
     pub fn for_tombstones(&self) -> Option<Pipeline> {
-        let mut pipeline = Pipeline { on_error: OnError::Skip, ..self.clone() };
+        let mut pipeline = Pipeline { on_error: OnError::Skip, trusts_names: true, ..self.clone() };
         let mut is_relaxed = pipeline.selection.relax();
         if let Some(map) = &mut pipeline.map {
             is_relaxed |= map.relax();
@@ -111,38 +167,81 @@ impl Pipeline {
     }
 }
 
+impl<'a> Selected<'a> {
+    /// Returns the record as the input of an expression.
+    pub fn input(&self) -> JqInput<'a> {
+        JqInput::new(&self.view, self.embed).with_schema(self.declares)
+    }
+}
+
 /// Runs a [`Pipeline`] on one record at a time. It blocks when it first needs a schema.
 #[derive(Debug)]
 pub struct Worker {
     pipeline: Pipeline,
     decoder: Decoder,
+    names: Names,
     problems: Vec<Problem>,
 }
 
 impl Worker {
-    /// Calls `f` with the record if it is selected. Returns `None` if it is not, or if it is
-    /// skipped as a bad record, which an error of `f` also makes it.
+    /// Calls `f` with the record if it is selected, or with each of its edits, and returns the last
+    /// output. Returns `None` without one, or if the record is skipped as a bad record, which an
+    /// error of `f` also makes it.
     pub fn process<T>(
         &mut self,
         record: &RecordView<'_>,
-        f: impl FnOnce(Selected<'_>) -> Result<T, PipelineError>,
+        mut f: impl FnMut(Selected<'_>) -> Result<T, PipelineError>,
     ) -> Result<Option<T>, PipelineError> {
-        let Presentation { needs, nesting, .. } = self.pipeline.output;
+        let Presentation { needs, nesting, shows_edits, .. } = self.pipeline.output;
         let result = match self.select_for_output(record) {
+            Ok(true) if shows_edits => {
+                let mut last = None;
+                let shown = self.show_edits(record, &mut |selected| {
+                    last = Some(f(selected)?);
+                    Ok(())
+                });
+                shown.map(|()| last)
+            }
             Ok(true) => {
                 let Worker { decoder, problems, .. } = self;
                 let mut headers = Vec::new();
                 let (view, embed) = decoder.view(record, needs, nesting, &mut headers);
                 let decoded = decoder.decoded(needs);
-                f(Selected { view, embed, decoded, internal: decoder.internal(), problems })
+                let declares = &|path: &[&str]| decoder.declares(record, path);
+                let internal = decoder.internal();
+                f(Selected { view, embed, decoded, internal, declares, problems }).map(Some)
             }
             Ok(false) => return Ok(None),
             Err(error) => Err(error),
         };
-        match result {
-            Ok(output) => Ok(Some(output)),
-            Err(error) => self.skip_or_fail(error).map(|()| None),
+        result.or_else(|error| self.skip_or_fail(error).map(|()| None))
+    }
+
+    fn show_edits(
+        &mut self,
+        record: &RecordView<'_>,
+        f: &mut dyn FnMut(Selected<'_>) -> Result<(), PipelineError>,
+    ) -> Result<(), PipelineError> {
+        let Worker { pipeline: Pipeline { map: Some(map), output, .. }, decoder, problems, .. } =
+            self
+        else {
+            return Ok(());
+        };
+        let mut headers = Vec::new();
+        let (view, embed) = decoder.view(record, output.needs, Nesting::Always, &mut headers);
+        let edits = map.edit(record, (&view, embed), decoder, problems)?;
+
+        let mut headers = Vec::new();
+        let (view, embed) = decoder.view(record, output.needs, output.nesting, &mut headers);
+        let decoded = decoder.decoded(output.needs);
+        let nests_json = [embed.includes_key(), embed.includes_value()];
+        let declares = &|path: &[&str]| decoder.declares(record, path);
+        for edit in &edits {
+            let mut headers = Vec::new();
+            let (view, embed) = reshape::show(edit, (&view, embed), nests_json, &mut headers);
+            f(Selected { view, embed, decoded, internal: None, declares, problems })?;
         }
+        Ok(())
     }
 
     /// Returns whether the record is selected.
@@ -156,7 +255,7 @@ impl Worker {
         &mut self,
         record: &RecordView<'a>,
     ) -> Result<Vec<InputRecord<'a>>, PipelineError> {
-        let result = match (self.select_for_output(record), &mut self.pipeline.map) {
+        let result = match (self.select_for_output(record), &self.pipeline.map) {
             (Ok(true), Some(map)) => map.apply(record, &mut self.decoder, &mut self.problems),
             (Ok(true), None) => Ok(vec![Map::unchanged(record)]),
             (Ok(false), _) => Ok(Vec::new()),
@@ -165,27 +264,25 @@ impl Worker {
         result.or_else(|error| self.skip_or_fail(error).map(|()| Vec::new()))
     }
 
-    /// Searches a record, selected or not, for the fields that the map edits. Returns whether all
-    /// are found.
-    pub fn find_fields(&mut self, record: &RecordView<'_>) -> Result<bool, PipelineError> {
-        let Worker { pipeline, decoder, problems } = self;
-        let Some(map) = &mut pipeline.map else { return Ok(true) };
-        problems.clear();
-        let started = decoder.start(record, problems);
-        let searched = started.and_then(|()| map.find_fields(record, decoder, problems));
-        let has_found = map.has_found_fields();
-        // The map would not decode a record that the filters drop.
-        if let Err(error) = searched
-            && self.selects(record)?
-        {
-            self.skip_or_fail(error)?;
-        }
-        Ok(has_found)
+    /// Notes what a record says about the names in the expressions, without a verdict. All workers
+    /// of the pipeline learn of the names that it has.
+    pub fn survey(&mut self, record: &RecordView<'_>) {
+        self.names.observe(record, &mut self.decoder);
     }
 
-    /// Returns the map, which knows the fields that this worker has found.
-    pub fn into_map(self) -> Option<Map> {
-        self.pipeline.map
+    /// Returns whether every name was in some record or schema.
+    pub fn has_found_names(&self) -> bool {
+        self.names.are_settled()
+    }
+
+    /// Returns whether [`Worker::verify_names`] would fail.
+    pub(super) fn doubts_names(&self) -> bool {
+        self.names.has_doubts()
+    }
+
+    /// Fails if the surveyed records show that a name is wrong. `records` says which they are.
+    pub fn verify_names(&mut self, records: &str) -> Result<(), PipelineError> {
+        self.names.verify(records)
     }
 
     /// Returns the problems of the last record, which did not end the run.
@@ -199,14 +296,21 @@ impl Worker {
     }
 
     fn select_for_output(&mut self, record: &RecordView<'_>) -> Result<bool, PipelineError> {
-        let Worker { pipeline, decoder, problems } = self;
+        let Worker { pipeline, decoder, names, problems } = self;
         problems.clear();
+        if !names.are_settled() {
+            names.check(record, decoder)?;
+        }
         decoder.start(record, problems)?;
         let is_selected = pipeline.selection.matches(record, decoder, problems)?;
         if !is_selected {
             return Ok(false);
         }
-        decoder.require(record, pipeline.output.needs, problems)?;
+        if pipeline.partial_output().is_some() {
+            decoder.require_fields(record, pipeline.output.needs, problems)?;
+        } else {
+            decoder.require(record, pipeline.output.needs, problems)?;
+        }
         if pipeline.output.quotes_line_breaks {
             decoder.quote_line_breaks();
         }

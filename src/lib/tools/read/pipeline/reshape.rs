@@ -9,17 +9,17 @@ use super::decode::{Decoder, Nesting, PartDecoder, json_string, schema_header, s
 use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, at};
 use super::expression::Expression;
 use super::needs::{Need, Needs};
-use crate::records::jq::{Edit, EditedRecord, FieldCheck, JqFilter, JqInput, UnknownField};
-use crate::records::record::{InputHeader, InputRecord, RecordView};
+use crate::records::jq::{Edit, EditedRecord, JqFilter, JqInput};
+use crate::records::jsonl::Embed;
+use crate::records::record::{HeaderView, InputHeader, InputRecord, RecordView};
 use crate::registry::serdes::{Decoded, RecordPart, Serializer};
-use crate::schema::Schema;
+use crate::schema::{Scalars, unmark};
 use crate::tools::ToolError;
 
 /// An edit of each record, and the schemas of the results.
 #[derive(Clone, Debug)]
 pub struct Map {
-    expression: Expression,
-    fields: FieldCheck,
+    pub(super) expression: Expression,
     /// Encodes every key. Without it, an edited key is encoded as it was.
     pub key_schema: Option<Serializer>,
     /// The same for values.
@@ -35,14 +35,15 @@ struct Source<'a, 'r> {
     decoded: Option<Decoded>,
     /// The schema that replaces its own.
     target: Option<&'a Serializer>,
+    /// Says whether any part of the record has marks for bytes that are not UTF-8.
+    scalars: Scalars,
 }
 
 impl Map {
     /// Compiles the expression.
     pub fn parse(code: &str) -> Result<Map, ToolError> {
-        let expression = Expression::parse("--map", code, OnError::Fail)?;
-        let fields = FieldCheck::parse(code)?;
-        Ok(Map { expression, fields, key_schema: None, value_schema: None })
+        let expression = Expression::new("--map", JqFilter::parse_edit(code)?, OnError::Fail);
+        Ok(Map { expression, key_schema: None, value_schema: None })
     }
 
     /// Returns a record as it is stored.
@@ -67,30 +68,14 @@ impl Map {
         self.expression.names("key") || self.expression.names("key_b64")
     }
 
-    /// Accepts the fields that this schema declares, for values that are not encoded yet.
-    pub fn expect_values(&mut self, schema: &Schema) {
-        let declares = |path: &[&str]| path[0] == "value" && schema.declares(&[], &path[1..]);
-        self.fields.observe_schema(&declares);
-    }
-
-    /// Returns whether no more records need to be searched for the fields that the map edits.
-    pub fn has_found_fields(&self) -> bool {
-        self.fields.is_settled()
-    }
-
-    /// Fails if the records so far lack a field that the map edits. `records` returns what to call
-    /// them.
-    pub fn verify_fields(&self, records: impl FnOnce() -> String) -> Result<(), PipelineError> {
-        self.fields.verify(records).map_err(|UnknownField { message, hint }| PipelineError {
-            kind: PipelineErrorKind::UnknownField { hint },
-            message: format!("--map: {message}"),
-        })
+    /// Returns whether a record can fail with [`PipelineErrorKind::Unmasked`].
+    pub fn is_mask(&self) -> bool {
+        self.expression.filter.is_mask()
     }
 
     /// Removes the tests of the value and the headers by which the map drops records, and returns
-    /// whether there were any. The result is for tombstones, which have no fields to check.
+    /// whether there were any.
     pub(super) fn relax(&mut self) -> bool {
-        self.fields = FieldCheck::parse(".").expect("the expression is valid");
         self.expression.relax(JqFilter::relaxed_edit)
     }
 
@@ -103,24 +88,25 @@ impl Map {
         self.expression.needs().max(converted)
     }
 
-    /// Notes which of the fields that the map edits this record has.
-    pub(super) fn find_fields(
-        &mut self,
+    /// Runs the expression on `view`, which is what it sees of `record`.
+    pub(super) fn edit(
+        &self,
         record: &RecordView<'_>,
-        decoder: &mut Decoder,
+        (view, embed): (&RecordView<'_>, Embed),
+        decoder: &Decoder,
         problems: &mut Vec<Problem>,
-    ) -> Result<(), PipelineError> {
-        let needs = self.needs();
-        decoder.require(record, needs, problems)?;
-        let mut decoded_headers = Vec::new();
-        let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut decoded_headers);
-        let input = JqInput::new(&view, embed);
-        self.fields.observe(&input, &|path| decoder.declares(record, path));
-        Ok(())
+    ) -> Result<Vec<EditedRecord>, PipelineError> {
+        let declares = |path: &[&str]| decoder.declares(record, path);
+        let input = JqInput::new(view, embed).with_schema(&declares);
+        let edits = self.expression.evaluate(record, problems, |filter| filter.edit(&input));
+        edits.map_err(|error| match error.kind {
+            PipelineErrorKind::Unmasked | PipelineErrorKind::Interrupted => error,
+            _ => PipelineError { kind: PipelineErrorKind::Unmappable, ..error },
+        })
     }
 
     pub(super) fn apply<'r>(
-        &mut self,
+        &self,
         record: &RecordView<'r>,
         decoder: &mut Decoder,
         problems: &mut Vec<Problem>,
@@ -132,14 +118,9 @@ impl Map {
         let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut decoded_headers);
         // Headers are not encoded again, so the expression gets their stored bytes.
         let view = RecordView { headers: record.headers, ..view };
-        let input = JqInput::new(&view, embed);
-        self.fields.observe(&input, &|path| decoder.declares(record, path));
-        self.verify_fields(|| format!("the record{}", at(record)))?;
-        let edits = self
-            .expression
-            .evaluate(record, problems, |filter| filter.edit(&input))
-            .map_err(|error| PipelineError { kind: PipelineErrorKind::Unmappable, ..error })?;
+        let edits = self.edit(record, (&view, embed), decoder, problems)?;
 
+        let scalars = if decoder.has_marks() { Scalars::Marked } else { Scalars::Typed };
         let [decoded_key, decoded_value] = decoder.decoded(needs);
         let key = Source {
             record,
@@ -147,6 +128,7 @@ impl Map {
             text: view.key,
             decoded: decoded_key,
             target: self.key_schema.as_ref(),
+            scalars,
         };
         let value = Source {
             record,
@@ -154,9 +136,38 @@ impl Map {
             text: view.value,
             decoded: decoded_value,
             target: self.value_schema.as_ref(),
+            scalars,
         };
         edits.into_iter().map(|edit| build(record, edit, &key, &value)).collect()
     }
+}
+
+/// Returns what a reader sees of an edit of `view`. `headers` must be empty, and may receive the
+/// edited headers. `nests_json` says for the key and the value whether edited JSON is nested.
+pub(super) fn show<'v, 'e: 'v>(
+    edit: &'e EditedRecord,
+    (view, embed): (&RecordView<'v>, Embed),
+    nests_json: [bool; 2],
+    headers: &'v mut Vec<HeaderView<'e>>,
+) -> (RecordView<'v>, Embed) {
+    let part = |edit: &'e Edit, old: Option<&'v [u8]>, was_nested, nests_json| match edit {
+        Edit::Unchanged => (old, was_nested),
+        Edit::Null => (None, false),
+        Edit::Text(text) => (Some(text.as_bytes()), false),
+        Edit::Bytes(bytes) => (Some(&bytes[..]), false),
+        Edit::Json(json) => (Some(&json[..]), nests_json),
+    };
+    let (key, nests_key) = part(&edit.key, view.key, embed.includes_key(), nests_json[0]);
+    let (value, nests_value) = part(&edit.value, view.value, embed.includes_value(), nests_json[1]);
+    let timestamp = edit.timestamp.unwrap_or(view.timestamp);
+    let mut shown = RecordView { key, value, timestamp, ..*view };
+    if let Some(edited) = &edit.headers {
+        headers.extend(
+            edited.iter().map(|(name, value)| HeaderView { name, value: value.as_deref() }),
+        );
+        shown.headers = headers;
+    }
+    (shown, Embed::of([nests_key, nests_value]))
 }
 
 fn build<'r>(
@@ -167,7 +178,8 @@ fn build<'r>(
 ) -> Result<InputRecord<'r>, PipelineError> {
     let mut built = Map::unchanged(record);
     if let Some(headers) = edit.headers {
-        let owned = headers.into_iter().map(|(name, value)| (name.into(), value.map(Cow::Owned)));
+        let restore = |bytes| value.restore(bytes);
+        let owned = headers.into_iter().map(|(name, text)| (restore(name), text.map(restore)));
         built.headers = owned.collect();
     }
     built.timestamp = edit.timestamp.or(built.timestamp);
@@ -207,20 +219,36 @@ impl<'r> Source<'_, 'r> {
             (Some(target), _) => {
                 // Deserializers would prefer the header to the new id.
                 headers.retain(|(name, _)| !is_schema_header(part, name));
-                target.encode_redacted(&input, &mut bytes)
+                target.encode_redacted(&input, self.scalars, &mut bytes)
             }
             (None, Some((decoded, original))) => {
                 self.keep_schema_header(headers);
                 let header = schema_header(part, self.record);
-                self.decoder.deserializer.encode_like(decoded, original, header, &input, &mut bytes)
+                self.decoder.deserializer.encode_like(
+                    decoded,
+                    original,
+                    header,
+                    &input,
+                    self.scalars,
+                    &mut bytes,
+                )
             }
-            (None, None) => return Ok(Some(input.into())),
+            (None, None) => return Ok(Some(self.restore(input))),
         };
         encoded.map_err(|reason| PipelineError {
             kind: PipelineErrorKind::Unmappable,
             message: format!("cannot encode the edited {part}{}: {reason}", at(self.record)),
         })?;
         Ok(Some(bytes.into()))
+    }
+
+    /// Returns the bytes of text that no schema encodes.
+    fn restore(&self, text: Vec<u8>) -> Cow<'r, [u8]> {
+        if self.scalars == Scalars::Marked {
+            unmark(&text).into_owned().into()
+        } else {
+            text.into()
+        }
     }
 
     /// Returns whether a string must become JSON for its encoder. If a deserializer returned a JSON

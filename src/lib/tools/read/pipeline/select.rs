@@ -16,6 +16,7 @@ use crate::tools::ToolError;
 
 const SAMPLE_NEEDS: Needs = Needs::of_key(Need::Passed);
 const KEY_NEEDS: Needs = Needs::of_key(Need::Parsed);
+const SCHEMA_ID_LEN: usize = 5;
 
 /// The conditions that a record must meet.
 #[derive(Clone, Debug, Default)]
@@ -88,7 +89,7 @@ impl Selection {
         }
         for condition in &self.conditions {
             let needs = condition.condition_needs();
-            decoder.require(record, needs, problems)?;
+            decoder.require_fields(record, needs, problems)?;
             let mut headers = Vec::new();
             let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut headers);
             match condition.holds(&view, embed, problems) {
@@ -112,6 +113,8 @@ impl Selection {
 pub struct KeyFilter {
     /// The key as it is decoded, or with a partitioner as it is stored.
     key: Vec<u8>,
+    /// The key if it is an integer, which a producer may have stored in binary.
+    number: Option<i64>,
     partitioner: Option<Partitioner>,
     /// The result of the partitioner.
     partition: Option<i32>,
@@ -120,7 +123,7 @@ pub struct KeyFilter {
 impl KeyFilter {
     /// Selects the records whose decoded key is `key`, in any partition.
     pub fn new(key: &str) -> KeyFilter {
-        KeyFilter { key: key.into(), partitioner: None, partition: None }
+        KeyFilter { key: key.into(), number: integer_of(key), partitioner: None, partition: None }
     }
 
     /// Selects them only in the partition that `partitioner` assigns. It hashes the stored bytes,
@@ -144,7 +147,12 @@ impl KeyFilter {
                 .hint("omit --partitioner to search all partitions"));
             }
         }
-        Ok(KeyFilter { key: stored, partitioner: Some(partitioner), partition: None })
+        Ok(KeyFilter {
+            key: stored,
+            number: integer_of(key),
+            partitioner: Some(partitioner),
+            partition: None,
+        })
     }
 
     /// Returns whether only one partition is searched.
@@ -165,7 +173,17 @@ impl KeyFilter {
         problems: &mut Vec<Problem>,
     ) -> Result<bool, PipelineError> {
         let wanted = Some(self.key.as_slice());
+        let stored_number = match (self.number, record.key) {
+            (Some(_), Some(key)) if decoder.key.is_automatic() => binary_integer(key),
+            _ => None,
+        };
         if self.partitioner.is_none() {
+            if let (Some(number), Some(stored), Some(key)) =
+                (self.number, stored_number, record.key)
+                && (stored == number || !self.may_follow_schema_id(number, key))
+            {
+                return Ok(stored == number);
+            }
             decoder.require(record, KEY_NEEDS, problems)?;
             let mut headers = Vec::new();
             let (view, _) = decoder.view(record, KEY_NEEDS, Nesting::Never, &mut headers);
@@ -181,8 +199,40 @@ impl KeyFilter {
             );
             return Err(PipelineError { kind: PipelineErrorKind::KeyHasSchema, message });
         }
+        if stored_number.is_some() {
+            let message = format!(
+                "the key{} is a binary number, so --partitioner needs its type",
+                at(record)
+            );
+            return Err(PipelineError { kind: PipelineErrorKind::KeyHasSchema, message });
+        }
         Ok(record.key == wanted)
     }
+
+    /// Returns whether a short key can be this number in some schema. A large `int64` looks like a
+    /// schema id, and must not make a bad record.
+    fn may_follow_schema_id(&self, number: i64, key: &[u8]) -> bool {
+        let zigzag =
+            key.iter().skip(SCHEMA_ID_LEN).rfold(0, |sum, byte| sum << 7 | i64::from(byte & 0x7f));
+        let is_avro = key.len() > SCHEMA_ID_LEN && (zigzag >> 1) ^ -(zigzag & 1) == number;
+        is_avro || key.windows(self.key.len()).any(|part| part == self.key) || key.len() != 8
+    }
+}
+
+/// Returns the integer that the text is the usual spelling of.
+fn integer_of(text: &str) -> Option<i64> {
+    text.parse().ok().filter(|number: &i64| number.to_string() == text)
+}
+
+/// Reads a key as Kafka's `LongSerializer`, `IntegerSerializer` or `ShortSerializer` writes it,
+/// unless it is text.
+fn binary_integer(key: &[u8]) -> Option<i64> {
+    let is_text = || str::from_utf8(key).is_ok_and(|text| !text.contains(char::is_control));
+    if !matches!(key.len(), 2 | 4 | 8) || is_text() {
+        return None;
+    }
+    let sign = -i64::from(key[0] >= 0x80);
+    Some(key.iter().fold(sign, |number, byte| number << 8 | i64::from(*byte)))
 }
 
 /// Selects a share of all keys, with all of their records. A smaller sample is part of a larger.

@@ -21,15 +21,17 @@ use super::pipeline::{
     Worker,
 };
 use super::source::{Ranges, Source};
+use super::survey;
 use super::time_range::TimeFilter;
 use crate::client::{Client, ClientConfig, ClientError, Consumer, Fetched, OffsetReset};
 use crate::records::command_line::CommandLine;
 use crate::records::filter::RecordFilter;
+use crate::records::jq::NameCheck;
 use crate::records::jsonl::Embed;
 use crate::records::record::{HeaderView, RecordView};
 use crate::tools::read::OwnedRecord;
 use crate::tools::{Silent, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset};
+use crate::types::{CollectMap as _, Offset, TopicName};
 pub use error::ScanError;
 use sandbox::{Evaluated, Job, Outcome, Sandbox};
 pub use sandbox::{JQ_WORKER_NAME, run_jq_worker};
@@ -108,6 +110,7 @@ impl ScanLimit {
 
 /// What a scan looks for.
 pub struct ScanParams<'a> {
+    pub topic: &'a TopicName,
     pub pipeline: Pipeline,
     /// A further filter.
     pub search: &'a Search,
@@ -144,7 +147,7 @@ impl Scanner {
     /// Checks the search, and connects.
     pub fn start(
         client: BoxFuture<'_, std::result::Result<Client, ClientError>>,
-        ScanParams { mut pipeline, search, times, program }: ScanParams<'_>,
+        ScanParams { topic, mut pipeline, search, times, program }: ScanParams<'_>,
         limit: &ScanLimit,
     ) -> Result<Scanner> {
         let on_error = pipeline.on_error;
@@ -167,6 +170,7 @@ impl Scanner {
                 let (sandbox, needs) = limit.wait(Box::pin(Sandbox::start(program, &job)))??;
                 let output = Pipeline { selection: Selection::default(), ..pipeline.clone() };
                 pipeline.output = Presentation { needs, ..Presentation::default() };
+                pipeline.output_names.push((sandbox::EXPRESSION_NAME, NameCheck::parse(code)));
                 expression = Some(SandboxedExpression {
                     sandbox,
                     pending: Vec::new(),
@@ -176,6 +180,8 @@ impl Scanner {
             }
         }
         let client = limit.wait(client)??;
+        let topics = std::slice::from_ref(topic);
+        limit.wait(Box::pin(survey::check_names(&client, topics, &pipeline, &Silent)))??;
         Ok(Scanner {
             source: Source::new(Consumer::new(&client), &Silent),
             client,

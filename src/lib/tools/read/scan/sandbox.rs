@@ -18,7 +18,7 @@ use tokio::process::{Child, Command};
 
 use super::error::ScanError;
 use crate::os::sys;
-use crate::records::jq::{JqFilter, JqResult};
+use crate::records::jq::{JqFilter, JqInput, JqResult};
 use crate::records::jsonl::Embed;
 use crate::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
 use crate::tools::read::pipeline::{
@@ -28,7 +28,7 @@ use crate::tools::read::pipeline::{
 /// The `argv[0]` with which the binary must call [`run_jq_worker`].
 pub const JQ_WORKER_NAME: &str = "klog-jq-worker";
 /// The name of the expression in messages.
-const EXPRESSION_NAME: &str = "the jq expression";
+pub const EXPRESSION_NAME: &str = "the jq expression";
 
 const EMBEDS: [Embed; 4] = [Embed::Nothing, Embed::Key, Embed::Value, Embed::Both];
 /// The length of a null field. Kafka's lengths are 31-bit numbers.
@@ -187,8 +187,9 @@ pub fn run_jq_worker() -> io::Result<()> {
                 let holds = expression.holds(&view, embed, &mut problems);
                 holds.map(|holds| if holds { Outcome::Unchanged } else { Outcome::Dropped })
             } else {
-                let results =
-                    expression.evaluate(&view, &mut problems, |filter| filter.run(&view, embed));
+                let results = expression.evaluate(&view, &mut problems, |filter| {
+                    filter.run(&JqInput::new(&view, embed))
+                });
                 results.map(|results| outcome_of(&results, &identity, &view, embed))
             };
             response.push(Evaluated { outcome: outcome.map_err(Failure::from), problems });
@@ -205,7 +206,9 @@ fn outcome_of(
 ) -> Outcome {
     let is_input = |result: &JqResult| {
         result.json().starts_with(b"{\"topic\":")
-            && identity.run(view, embed).is_ok_and(|input| input[0].json() == result.json())
+            && identity
+                .run(&JqInput::new(view, embed))
+                .is_ok_and(|input| input[0].json() == result.json())
     };
     match results {
         [] => Outcome::Dropped,

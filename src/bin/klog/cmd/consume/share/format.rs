@@ -27,7 +27,7 @@ pub fn format_record(
         None if printer.has_skipped() => return Ok(Formatted::Skipped),
         None => Failure::failed(
             Code::JqFailed,
-            format!("--jq has no result for {}, offset {}", fetched.tp(), record.offset),
+            format!("--jq or --map has no result for {}, offset {}", fetched.tp(), record.offset),
         )
         .hint(
             "--share accepts only records that it has written; to discard records, filter the \

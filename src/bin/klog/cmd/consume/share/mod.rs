@@ -17,6 +17,7 @@ use super::exec::runner::Runner;
 use super::options::{AUTO_COMMIT, Options};
 use super::printer::Printer;
 use super::selection;
+use crate::cmd::pipeline::check_names;
 use crate::context::Context;
 use crate::error::{FAILED, Failure, SilentExit, is_broken_pipe};
 use crate::process::signals;
@@ -54,6 +55,7 @@ pub fn run(
     }
 
     let topics = selection::topics(&session, options, true)?;
+    check_names(&options.pipeline, &session, &topics)?;
     let gaps = session.block_on(start::gaps(
         &session.client,
         &share.group,

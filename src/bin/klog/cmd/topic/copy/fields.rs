@@ -1,53 +1,54 @@
-//! Searches the source of a copy for the fields that `--map` edits, before anything is created.
+//! Tries the expressions of a copy on its source, before anything is created.
 
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::tools::copy::resume::CopyPlan;
 use klog::internal::tools::read::blocking::read_records;
-use klog::internal::tools::read::pipeline::Map;
-use klog::internal::tools::{Endpoint, ToolError, ToolErrorKind};
+use klog::internal::tools::read::pipeline::{Map, OnError, PipelineErrorKind};
+use klog::internal::tools::read::time_range::TimeFilter;
+use klog::internal::tools::{ToolError, ToolErrorKind};
 
+use crate::cmd::pipeline;
 use crate::cmd::topic::filter::Filter;
-use crate::output::{Output, Unit};
+use crate::session::Session;
 
-/// Reads the range until all fields are found, and fails if one is missing. The map remembers the
-/// result, and checks the fields that no record could decide while it runs.
-pub fn check(
-    plan: &CopyPlan<'_>,
-    filter: &mut Filter,
-    source: Endpoint<'_>,
-    out: Output,
-) -> anyhow::Result<()> {
-    if filter.pipeline.map.as_ref().is_none_or(Map::has_found_fields) {
+const RECORDS_MAX: usize = 1000;
+
+/// Fails if a name is wrong, or if a mask would leave data in one of the first records.
+pub fn check(plan: &CopyPlan<'_>, filter: &Filter, source: &Session) -> anyhow::Result<()> {
+    pipeline::check_names(&filter.pipeline, source, std::slice::from_ref(&plan.source.name))?;
+    let is_mask = filter.pipeline.map.as_ref().is_some_and(Map::is_mask);
+    if !is_mask || filter.pipeline.on_error == OnError::Skip {
         return Ok(());
     }
-    let mut worker = filter.pipeline.worker();
-    let mut progress = out.progress("checked", None, Unit::Records);
-    let mut count = 0;
-    let mut has_found = false;
-    let isolation = source.client.config().consumer.isolation;
-    let read = read_records(source, plan.ranges()?, isolation, &out, &mut |fetched, record| {
-        let headers = HeaderView::all(record);
-        has_found = match worker.find_fields(&RecordView::of(fetched, record, &headers)) {
-            Ok(has_found) => has_found,
-            // An earlier run may have skipped the record.
-            Err(error) if plan.resumes && error.kind.is_bad_record() => false,
-            Err(error) => return Err(filter.tool_error(error)),
-        };
-        count += 1;
-        progress.set(count);
-        if !has_found {
-            return Ok(());
-        }
-        Err(ToolError { kind: ToolErrorKind::Cancelled, message: String::new(), hint: None })
-    });
-    progress.clear();
-    if !has_found {
-        read?;
-    }
 
-    let map = worker.into_map().expect("the pipeline has a map");
-    let verified = map.verify_fields(|| format!("any record of {}", plan.source.name));
-    verified.map_err(|error| filter.tool_error(error))?;
-    filter.pipeline.map = Some(map);
-    Ok(())
+    let mut worker = filter.pipeline.worker();
+    let times = TimeFilter::bounded(filter.range);
+    let mut count = 0;
+    let mut refusal = None;
+    let isolation = source.client.config().consumer.isolation;
+    // The copy itself reports any other failure.
+    let _ = read_records(
+        source.endpoint(),
+        plan.ranges()?,
+        isolation,
+        &source.out,
+        &mut |fetched, record| {
+            let headers = HeaderView::all(record);
+            let view = RecordView::of(fetched, record, &headers);
+            if times.contains(view.timestamp) {
+                refusal = worker.map(&view).err();
+            }
+            count += 1;
+            if refusal.is_none() && count < RECORDS_MAX {
+                return Ok(());
+            }
+            Err(ToolError { kind: ToolErrorKind::Cancelled, message: String::new(), hint: None })
+        },
+    );
+    match refusal {
+        Some(error) if matches!(error.kind, PipelineErrorKind::Unmasked) => {
+            Err(filter.tool_error(error).into())
+        }
+        Some(_) | None => Ok(()),
+    }
 }

@@ -1,13 +1,15 @@
 //! Selects and edits the records of `klog topic copy`, and gives them the target's schema ids.
 
+use std::ops::ControlFlow;
+
 use anyhow::Context as _;
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::records::record::{InputRecord, RecordView};
 use klog::internal::registry::RegistryClient;
 use klog::internal::registry::serdes::{Decoding, RecordPart, SchemaTranslator, TranslateError};
 use klog::internal::tools::copy::resume::SchemaIds;
-use klog::internal::tools::copy::{Transform, Transformed};
-use klog::internal::tools::read::pipeline::{ProblemKind, Worker};
+use klog::internal::tools::copy::{TakeResults, Transform, Transformed};
+use klog::internal::tools::read::pipeline::{PipelineError, Problem, ProblemKind, Worker};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 
@@ -18,19 +20,35 @@ use crate::cmd::topic::filter::{Filter, MapFlags};
 use crate::context::Context;
 use crate::error::{self, Code, Failure};
 use crate::output::Output;
+use crate::process::parallel::{in_order, threads_count};
 use crate::session::registry;
+
+/// The number of records that a thread edits at a time.
+const PIECE_RECORDS: usize = 128;
+/// A thread leaves the rest of its piece to the copy's own thread once its results are this large.
+const PIECE_BYTES_MAX: usize = 1 << 20;
+/// How many edited pieces per thread may wait to be written.
+const PIECES_AHEAD: usize = 4;
 
 /// The pipeline of the flags, followed by the translation of schema ids.
 pub struct RecordTransform<'a> {
     filter: &'a Filter,
-    times: TimeFilter,
-    /// A copy that follows a shorter partition starts at its end, and drops records up to here.
-    first_offset: i64,
+    range: Range,
     worker: Worker,
+    /// A worker for each thread. They are kept for the schemas that they have fetched.
+    editors: Vec<Worker>,
     translators: Vec<(RecordPart, SchemaTranslator)>,
     pub deletions: Option<Deletions>,
     has_dead_letters: bool,
     out: Output,
+}
+
+/// The bounds that the offsets of a fetch do not show.
+#[derive(Clone, Copy)]
+struct Range {
+    times: TimeFilter,
+    /// A copy that follows a shorter partition starts at its end, and drops records up to here.
+    first_offset: i64,
 }
 
 /// The schema registries of two clusters. Within one cluster, neither is looked up.
@@ -100,9 +118,9 @@ impl<'a> RecordTransform<'a> {
             || !translators.is_empty();
         has_work.then(|| RecordTransform {
             filter,
-            times: TimeFilter::bounded(filter.range),
-            first_offset,
+            range: Range { times: TimeFilter::bounded(filter.range), first_offset },
             worker: filter.pipeline.worker(),
+            editors: Vec::new(),
             translators,
             deletions: None,
             has_dead_letters: args.dead_letter.is_some(),
@@ -199,25 +217,73 @@ impl<'a> RecordTransform<'a> {
 
 impl Transform for RecordTransform<'_> {
     fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError> {
-        if record.offset < self.first_offset || !self.times.contains(record.timestamp) {
-            return Ok(Transformed::Replaced(Vec::new()));
+        let (results, is_unchanged) = self.map(record)?;
+        Ok(if is_unchanged { Transformed::Unchanged } else { Transformed::Replaced(results) })
+    }
+
+    fn is_parallel(&self) -> bool {
+        self.filter.pipeline.map.is_some() && threads_count() > 1
+    }
+
+    fn apply_all<'r>(&mut self, records: &[RecordView<'r>], take: &mut TakeResults<'_, 'r>) {
+        let mut editors = std::mem::take(&mut self.editors);
+        editors.resize_with(threads_count(), || self.filter.pipeline.worker());
+        let range = self.range;
+        let edit = |worker: &mut Worker, piece| (piece, edit_piece(worker, piece, range));
+        let pieces = records.chunks(PIECE_RECORDS).collect();
+        let _ = in_order(&mut editors, pieces, PIECES_AHEAD, &edit, &mut |(piece, edited)| {
+            let mut edited = edited.into_iter();
+            for record in piece {
+                let outcome = match edited.next() {
+                    Some(results) if range.contains(record) => {
+                        self.finish(record, Ok(results), &[])
+                    }
+                    Some(_) | None => self.map(record),
+                };
+                take(outcome.map(|(results, _)| results))?;
+            }
+            ControlFlow::Continue(())
+        });
+        self.editors = editors;
+    }
+}
+
+/// The records to write in place of one, and whether they are that record as it is stored.
+type Mapped<'r> = Result<(Vec<InputRecord<'r>>, bool), ToolError>;
+
+impl RecordTransform<'_> {
+    fn map<'r>(&mut self, record: &RecordView<'r>) -> Mapped<'r> {
+        if !self.range.contains(record) {
+            return Ok((Vec::new(), false));
         }
         let results = self.worker.map(record);
+        let problems = self.worker.problems().to_vec();
+        self.finish(record, results, &problems)
+    }
+
+    /// Takes the steps that depend on the earlier records.
+    fn finish<'r>(
+        &mut self,
+        record: &RecordView<'r>,
+        results: Result<Vec<InputRecord<'r>>, PipelineError>,
+        problems: &[Problem],
+    ) -> Mapped<'r> {
+        let skipped = problems.iter().find(|it| it.kind == ProblemKind::Skipped);
         // A value that was skipped as a bad record may well have matched.
-        let is_skipped = self.worker.problems().iter().any(|it| it.kind == ProblemKind::Skipped);
-        if results.as_ref().is_ok_and(Vec::is_empty) && (record.value.is_none() || !is_skipped) {
+        if results.as_ref().is_ok_and(Vec::is_empty)
+            && (record.value.is_none() || skipped.is_none())
+        {
             let tombstones = self.tombstones_for(record)?;
             if !tombstones.is_empty() {
-                return Ok(Transformed::Replaced(tombstones));
+                return Ok((tombstones, false));
             }
         }
-        let skipped = self.worker.problems().iter().find(|it| it.kind == ProblemKind::Skipped);
         if let Some(problem) = skipped
             && self.has_dead_letters
         {
             return Err(bad_record(problem.message.clone()));
         }
-        self.filter.problem_counts.add(self.worker.problems());
+        self.filter.problem_counts.add(problems);
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
 
         let mut is_unchanged = self.filter.pipeline.map.is_none() && !results.is_empty();
@@ -228,8 +294,43 @@ impl Transform for RecordTransform<'_> {
                 deletions.add(record, result);
             }
         }
-        Ok(if is_unchanged { Transformed::Unchanged } else { Transformed::Replaced(results) })
+        Ok((results, is_unchanged))
     }
+}
+
+impl Range {
+    fn contains(self, record: &RecordView<'_>) -> bool {
+        record.offset >= self.first_offset && self.times.contains(record.timestamp)
+    }
+}
+
+/// Returns the results for the first records of a piece. It stops before a record with a problem,
+/// which counts only if the copy reaches it.
+fn edit_piece<'r>(
+    worker: &mut Worker,
+    piece: &[RecordView<'r>],
+    range: Range,
+) -> Vec<Vec<InputRecord<'r>>> {
+    let mut edited = Vec::with_capacity(piece.len());
+    let mut bytes_len = 0;
+    for record in piece {
+        if !range.contains(record) {
+            edited.push(Vec::new());
+            continue;
+        }
+        let results = match worker.map(record) {
+            Ok(results) if worker.problems().is_empty() => results,
+            Ok(_) | Err(_) => break,
+        };
+        for result in &results {
+            bytes_len += size_of_val(result) + result.value.as_ref().map_or(0, |value| value.len());
+        }
+        edited.push(results);
+        if bytes_len > PIECE_BYTES_MAX {
+            break;
+        }
+    }
+    edited
 }
 
 /// Returns the error that makes a record a dead letter.

@@ -1,0 +1,218 @@
+//! Searches a record for a name, and for its near misses.
+
+use memchr::memmem;
+
+use super::Name;
+use super::likeness::{Likeness, as_member, is_plain};
+use crate::records::jq::input::JqInput;
+use crate::records::jq::strings::from_json;
+use crate::records::jq::text::Text;
+use crate::records::jq::usage::{Form, Step};
+use crate::records::jq::value::Value;
+
+/// What one record has of a name.
+#[derive(Default)]
+pub(super) struct Finding<'a> {
+    pub is_present: bool,
+    /// Whether the record has an object that the name could be in.
+    pub has_parent: bool,
+    pub misses: Vec<Miss<'a>>,
+}
+
+/// A field or header that resembles a name.
+pub(in crate::records::jq) struct Miss<'a> {
+    /// The names that lead to it from the record, including its own. An item has none.
+    path: Vec<Option<Text<'a>>>,
+    /// For a header, its name.
+    pub value: Value<'a>,
+    pub(super) likeness: Likeness,
+    /// Whether the record has the name too.
+    pub(super) is_beside_name: bool,
+    pub is_header: bool,
+    /// Whether it is in JSON within a string.
+    pub is_in_text: bool,
+}
+
+type Path<'a> = Vec<Option<Text<'a>>>;
+
+impl Name {
+    /// Searches for near misses where the name is absent, or everywhere if `is_thorough`.
+    pub(super) fn search<'a>(
+        &self,
+        input: &JqInput<'_>,
+        root: &Value<'a>,
+        is_thorough: bool,
+    ) -> Finding<'a> {
+        let wanted = self.mention.name.as_str();
+        let mut finding = Finding::default();
+        let mut has_place = false;
+        visit_at(root, &self.mention.parent, &mut Vec::new(), &mut |parent, path| {
+            has_place = true;
+            let is_present = self.is_in(parent);
+            finding.is_present |= is_present;
+            finding.has_parent |= self.is_header() || matches!(parent, Value::Object(_));
+            if is_present && !is_thorough {
+                return;
+            }
+            self.for_each_child(parent, &mut |name, value| {
+                if let Some(likeness) = Likeness::of(wanted, &name)
+                    && !self.neighbours.iter().any(|known| *known == *name)
+                    && *name != *wanted
+                {
+                    let path = [path, &[Some(name)]].concat();
+                    finding.misses.push(self.miss(path, value, likeness, is_present));
+                }
+            });
+        });
+
+        // A null parent or an empty array does not show which fields belong in it.
+        let is_parent_absent = !has_place && !self.mention.parent.contains(&Step::Each);
+        if (finding.has_parent || is_parent_absent) && (is_thorough || !finding.is_present) {
+            self.search_elsewhere(input, root, &mut finding);
+        }
+        if self.mention.parent.contains(&Step::Descend) && finding.is_present {
+            for miss in finding.misses.iter_mut().filter(|miss| miss.likeness == Likeness::Typo) {
+                miss.is_beside_name = true;
+            }
+        }
+        finding
+    }
+
+    fn search_elsewhere<'a>(
+        &self,
+        input: &JqInput<'_>,
+        root: &Value<'a>,
+        finding: &mut Finding<'a>,
+    ) {
+        let parent = &self.mention.parent;
+        let wanted = self.mention.name.as_str();
+        let is_exact = parent.iter().all(|step| matches!(step, Step::Name(_) | Step::Each));
+        // A new field is checked in every record, and the search is cheaper than the walk.
+        let text = input.record().value.unwrap_or_default();
+        if !is_exact
+            || !parent[0].is_name("value")
+            || memmem::find(text, wanted.as_bytes()).is_none()
+        {
+            return;
+        }
+        let everywhere = [parent[0].clone(), Step::Descend];
+        visit_at(root, &everywhere, &mut Vec::new(), &mut |part, path| {
+            if let Some(value) = part.member(wanted) {
+                let path = [path, &[Some(wanted.to_owned().into())]].concat();
+                finding.misses.push(self.miss(
+                    path,
+                    value,
+                    Likeness::Elsewhere,
+                    finding.is_present,
+                ));
+            }
+        });
+    }
+
+    /// Returns the names in the first parent.
+    pub(super) fn siblings(&self, root: &Value<'_>) -> Vec<String> {
+        let mut names = Vec::new();
+        visit_at(root, &self.mention.parent, &mut Vec::new(), &mut |parent, _| {
+            if names.is_empty() {
+                self.for_each_child(parent, &mut |name, _| names.push(name.to_string()));
+            }
+        });
+        names
+    }
+
+    fn is_header(&self) -> bool {
+        matches!(self.mention.form, Form::Header | Form::HeaderName)
+    }
+
+    fn is_in(&self, parent: &Value<'_>) -> bool {
+        if !self.is_header() {
+            return parent.member(&self.mention.name).is_some();
+        }
+        let mut is_found = false;
+        self.for_each_child(parent, &mut |name, _| is_found |= *name == *self.mention.name);
+        is_found
+    }
+
+    fn for_each_child<'a>(&self, parent: &Value<'a>, each: &mut dyn FnMut(Text<'a>, Value<'a>)) {
+        parent.visit_children(&mut |name, child| match (name, self.is_header()) {
+            (Some(name), false) => each(name, child),
+            (None, true) => {
+                if let Some(Value::String(name)) = child.member("name") {
+                    each(name.clone(), Value::String(name));
+                }
+            }
+            (Some(_), true) | (None, false) => {}
+        });
+    }
+
+    fn miss<'a>(
+        &self,
+        path: Path<'a>,
+        value: Value<'a>,
+        likeness: Likeness,
+        is_beside_name: bool,
+    ) -> Miss<'a> {
+        let is_in_text = self.mention.parent.contains(&Step::FromJson);
+        Miss { path, value, likeness, is_beside_name, is_header: self.is_header(), is_in_text }
+    }
+}
+
+impl Miss<'_> {
+    pub fn name(&self) -> &str {
+        self.path.last().and_then(Option::as_deref).unwrap_or_default()
+    }
+
+    pub(super) fn plain_name(&self) -> &str {
+        // A header or a column often has a dot or a space, and is so much like the name that it
+        // reveals nothing.
+        if self.likeness == Likeness::Part && !is_plain(self.name()) { "" } else { self.name() }
+    }
+
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.path.iter().filter_map(Option::as_deref).collect()
+    }
+
+    /// Returns the path as an expression. The keys of a map can be the data that is being masked.
+    pub(super) fn describe(&self) -> String {
+        let parents = self.path[..self.path.len() - 1].iter().map(|name| match name {
+            Some(name) if is_plain(name) => as_member(name),
+            Some(_) | None => "[]".to_owned(),
+        });
+        String::from_iter(parents) + &as_member(self.name())
+    }
+}
+
+/// Calls `each` with the parts of `value` that the steps lead to, and with their paths.
+fn visit_at<'a>(
+    value: &Value<'a>,
+    steps: &[Step],
+    path: &mut Path<'a>,
+    each: &mut dyn FnMut(&Value<'a>, &[Option<Text<'a>>]),
+) {
+    let Some((step, rest)) = steps.split_first() else { return each(value, path) };
+    match step {
+        Step::Name(name) => {
+            if let Some((name, child)) = value.entry(name) {
+                path.push(Some(name));
+                visit_at(&child, rest, path, each);
+                path.pop();
+            }
+        }
+        Step::Each | Step::Descend => {
+            if *step == Step::Descend {
+                visit_at(value, rest, path, each);
+            }
+            value.visit_children(&mut |name, child| {
+                path.push(name);
+                visit_at(&child, if *step == Step::Each { rest } else { steps }, path, each);
+                path.pop();
+            });
+        }
+        Step::FromJson => {
+            if let Ok(parsed) = from_json(value) {
+                visit_at(&parsed, rest, path, each);
+            }
+        }
+        Step::Entries => {}
+    }
+}

@@ -1,0 +1,182 @@
+//! A map hides what it should in every record, and keeps everything else.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use super::transform::Side;
+use crate::support::Node;
+use crate::support::cli::{ok_words, run_words};
+use crate::support::random::Xorshift;
+
+const AVRO: &str = r#"{"type":"record","name":"R","fields":[{"name":"n","type":"long"},
+    {"name":"text","type":"string"},{"name":"tags","type":{"type":"map","values":"string"}},
+    {"name":"raw","type":"bytes"},{"name":"ratio","type":["null","double"]}]}"#;
+const PROTO: &str =
+    "syntax = \"proto2\"; message R { optional int64 n = 1; optional string text = 2;
+    repeated string tags = 3; optional bytes raw = 4; optional double ratio = 5; }";
+
+#[test]
+fn a_record_that_a_mask_would_miss_is_a_bad_record() {
+    let node = Node::start();
+    let mask = r#"--map .value.email|=hmac("k")"#;
+    for (case, record) in [
+        r#"k={"Email":"SECRET"}"#,
+        r#"k={"contact":{"email":"SECRET"}}"#,
+        r#"user:SECRET={"email":"SECRET"}"#,
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let input = format!("k={{\"email\":\"a@b\"}}\nk={{}}\n{record}\n");
+        ok_words(&node, &format!("produce t{case} -K ="), &input);
+        for words in [
+            format!("topic copy t{case} c{case} {mask}"),
+            format!("consume t{case} -e -J {mask}"),
+            format!("produce p{case} -K = {mask}"),
+        ] {
+            let output = run_words(&node, &words, &input).assert_failure(1, &["would not mask"]);
+            assert!(!format!("{output:?}").contains("SECRET"), "{words}: {output:?}");
+        }
+        assert_eq!(run_words(&node, &format!("topic describe c{case}"), "").code, 1);
+        ok_words(&node, &format!("topic copy t{case} c{case} --on-error skip {mask}"), "");
+        assert_eq!(ok_words(&node, &format!("consume c{case} -e"), "").lines().count(), 2);
+    }
+}
+
+#[test]
+fn a_parallel_map_keeps_the_order_and_stops_at_a_bad_record() {
+    let node = Node::start();
+    let numbers = |range: std::ops::Range<u32>| String::from_iter(range.map(|n| format!("{n}\n")));
+    ok_words(
+        &node,
+        "produce t --create=1",
+        &format!("{}x\n{}", numbers(0..900), numbers(900..999)),
+    );
+    run_words(&node, "topic copy t c --map .value+=1", "").assert_failure(1, &["offset 900"]);
+    assert!(numbers(1..901).starts_with(&ok_words(&node, "consume c -e", "")));
+    run_words(&node, "topic copy t d --map .value+=1 --on-error skip", "")
+        .assert_failure(0, &["skipped 1 record"]);
+    assert_eq!(ok_words(&node, "consume d -e", ""), numbers(1..1000));
+}
+
+/// Returns up to 12 pieces: Latin-1, UTF-8, what JSON escapes, and the last code points.
+fn text(rng: &mut Xorshift) -> Vec<u8> {
+    let pieces: [&[u8]; 8] = [
+        b"a",
+        b"\xfc",
+        b"\xf6",
+        b"\xc3\xa9",
+        b"\"\\",
+        b"\n\0",
+        b"\xf4\x8f\xbf\xbc",
+        b"\xef\xbf\xbd",
+    ];
+    (0..rng.below(13)).flat_map(|_| pieces[rng.below(pieces.len())].to_vec()).collect()
+}
+
+/// Returns the bytes before and after a field `n`, which is below 64.
+fn value_around(format: &str, rng: &mut Xorshift) -> [Vec<u8>; 2] {
+    let [name, tag, raw] = [(); 3].map(|()| text(rng));
+    let ratio = (rng.below(1000) as f64 / 7.0).to_le_bytes();
+    let avro = |bytes: &[u8]| [&[2 * bytes.len() as u8], bytes].concat();
+    let proto = |field: u8, bytes: &[u8]| [&[field << 3 | 2, bytes.len() as u8], bytes].concat();
+    match format {
+        "avro" => {
+            let tags = [vec![2], avro(&tag), avro(&name), vec![0]].concat();
+            let after = [avro(&name), tags, avro(&raw), vec![2], ratio.into()].concat();
+            [vec![0, 0, 0, 0, 1], after]
+        }
+        "proto" => {
+            // The last field is not in the schema.
+            let known = [proto(2, &name), proto(3, &tag), proto(4, &raw), vec![41], ratio.into()];
+            [vec![0, 0, 0, 0, 2, 0, 8], [known.concat(), proto(9, &raw)].concat()]
+        }
+        _ => {
+            let name =
+                Value::from(String::from_utf8_lossy(&name)).to_string().replace('é', "\\u00e9");
+            [format!("{{ \"text\":{name}, \"n\": ").into(), b", \"x\": [1.50, 1e2] }".into()]
+        }
+    }
+}
+
+#[test]
+fn a_map_of_one_field_keeps_all_others() {
+    let side = Side::start();
+    side.ok(&format!("schema register avro-value {}", side.file("r.avsc", AVRO)), "");
+    side.ok(&format!("schema register proto-value {}", side.file("r.proto", PROTO)), "");
+    let mut rng = Xorshift(113);
+    for format in ["avro", "proto", "json"] {
+        let mut input = String::new();
+        let mut expected = Vec::new();
+        for offset in 0..100 {
+            let n = rng.below(60) as u8;
+            let [before, after] = value_around(format, &mut rng);
+            let value = |n: u8| {
+                let number = match format {
+                    "avro" => vec![2 * n],
+                    "proto" => vec![n],
+                    _ => n.to_string().into(),
+                };
+                (offset % 10 != 0).then(|| [&before[..], &number, &after].concat())
+            };
+            let key = [b"k", &text(&mut rng)[..]].concat();
+            let header = text(&mut rng);
+            let mut record = json!({
+                "key_b64": STANDARD.encode(&key),
+                "timestamp": 1_700_000_000_000_u64 + offset,
+                "headers": [{ "name": "h", "value_b64": STANDARD.encode(&header) }],
+            });
+            let mut line = |n| {
+                match value(n) {
+                    Some(bytes) => record["value_b64"] = STANDARD.encode(bytes).into(),
+                    None => record["value"] = Value::Null,
+                }
+                format!("{record}\n")
+            };
+            input += &line(n);
+            expected.push(line(n + 1));
+        }
+        let create = "--create=1 -J --allow-expired";
+        ok_words(&side.node, &format!("produce {format} {create}"), &input);
+        ok_words(&side.node, &format!("produce {format}-right {create}"), &expected.concat());
+        side.ok(&format!("topic copy {format} {format}-got --map .value.n+=1"), "");
+        ok_words(&side.node, &format!("topic diff {format}-got {format}-right --raw"), "");
+    }
+}
+
+#[test]
+fn skipping_the_unused_fields_of_avro_changes_no_result() {
+    let side = Side::start();
+    let schema = r#"{"type":"record","name":"R","fields":[{"name":"id","type":"long"},
+        {"name":"user","type":["null",{"type":"record","name":"U","fields":[
+            {"name":"city","type":"string"},{"name":"age","type":"int"}]}]},
+        {"name":"tags","type":{"type":"map","values":"U"}},
+        {"name":"items","type":{"type":"array","items":"U"}},{"name":"last","type":"boolean"}]}"#;
+    let generate = format!(
+        "produce t --generate --count 50 --seed 1 --value-schema {}",
+        side.file("r.avsc", schema)
+    );
+    side.ok(&generate, "");
+    for code in [
+        ".value.last",
+        ".value.user.age",
+        ".value.user|length",
+        "[.value.items[].age]",
+        ".value.items[0]//.value.user",
+        ".value.items|map(select(.age>30))",
+        ".value.items[1:][0].city",
+        "[.value.tags[].city]",
+        "any(.value.items[];.age>50)",
+        "(.value.user//{}).city",
+        "(.value)as{user:{$age},items:[$first]}|[$age,$first]",
+        ".value|has(\"last\"),{id}",
+        "[.value[]|type]",
+        "reduce(.value.items[])as$i(0;.+$i.age)",
+        ".value|getpath([\"user\",\"city\"])",
+    ] {
+        // The first step needs the whole value.
+        let whole = side.ok(&format!("consume t -e --jq .value|=(.+{{}})|{code}"), "");
+        assert_eq!(side.ok(&format!("consume t -e --jq {code}"), ""), whole, "{code}");
+    }
+}
