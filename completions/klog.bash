@@ -4318,7 +4318,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__consume)
-            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --exec-timeout --retry-delay --retries --dead-letter --max-dead-letters --discard-failed --keep-group-configs --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --where --key --partitioner --grep --sample --deserializer --on-error --proto-path --registry --format --json-lines --output --exact-cells --jq --value --key-delimiter --delimiter --null --isolation --control --raw --timeout --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -p -g -j -o -c -e -s -I -f -J -K -D -Z -b -X -F -q -v -h --topic --regex --partitions --group --protocol --instance-id --share --exec --jobs --exec-timeout --retry-delay --retries --dead-letter --max-dead-letters --discard-failed --keep-group-configs --batch --batch-wait --offset --count --tail --last-per-key --backlog --order --exit --where --key --partitioner --grep --sample --deserializer --on-error --proto-path --registry --format --json-lines --output --exact-cells --jq --map --value --key-delimiter --delimiter --null --isolation --control --raw --timeout --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4485,6 +4485,10 @@ _klog() {
                     return 0
                     ;;
                 --jq)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --map)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -5720,7 +5724,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__produce)
-            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --follow --progress-topic --multiline --whole --json-lines --input --columns --encoding --generate --count --seed --keys --speed --retime --loop --map --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --allow-loss --allow-ambiguous --rate --txn --txn-every --create --failed --report --tee --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --follow --progress-topic --multiline --whole --json-lines --input --columns --encoding --generate --count --seed --keys --speed --retime --loop --where --map --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --allow-loss --allow-ambiguous --rate --txn --txn-every --create --failed --report --tee --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5839,6 +5843,10 @@ _klog() {
                     return 0
                     ;;
                 --speed)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --where)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -122,6 +122,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l count -d 'Stop aft
 complete -c klog -n "__fish_klog_using_subcommand produce" -l seed -d 'With --generate, make the same records each time' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keys -d 'With --generate, use N different keys' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l speed -d 'Replay with the gaps between the timestamps' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l where -d 'Only records for which a jq expression is true' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l map -d 'Edit each record with a jq expression' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l key-field -d 'With --input, take the key from this field' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp-field -d 'With --input, take the timestamp from this field' -r
@@ -194,7 +195,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l partitioner -d 'Wi
 consistent\t''
 consistent_random\t''
 fnv1a\t''"
-complete -c klog -n "__fish_klog_using_subcommand consume" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l grep -d 'Search the value, key (k:) or a header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l sample -d 'Only this share of the keys, e.g. 1%' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
@@ -207,6 +208,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l output -d 'Print t
 json\t''
 csv\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -l jq -d 'Filter and project records with a jq expression' -r
+complete -c klog -n "__fish_klog_using_subcommand consume" -l map -d 'Edit each record with a jq expression' -r
 complete -c klog -n "__fish_klog_using_subcommand consume" -l value -d 'With -J, print values as text (default) or json' -r -f -a "text\t''
 json\t''"
 complete -c klog -n "__fish_klog_using_subcommand consume" -s K -l key-delimiter -d 'Print the key and DELIM before each value' -r
@@ -244,7 +246,7 @@ complete -c klog -n "__fish_klog_using_subcommand browse" -l partitioner -d 'Wit
 consistent\t''
 consistent_random\t''
 fnv1a\t''"
-complete -c klog -n "__fish_klog_using_subcommand browse" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand browse" -l grep -d 'Search the value, key (k:) or a header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -l sample -d 'Only this share of the keys, e.g. 1%' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
@@ -487,7 +489,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 consistent\t''
 consistent_random\t''
 fnv1a\t''"
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l grep -d 'Search the value, key (k:) or a header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l sample -d 'Only this share of the keys, e.g. 1%' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
@@ -532,7 +534,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 consistent\t''
 consistent_random\t''
 fnv1a\t''"
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l grep -d 'Search the value, key (k:) or a header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l sample -d 'Only this share of the keys, e.g. 1%' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''
@@ -593,7 +595,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 consistent\t''
 consistent_random\t''
 fnv1a\t''"
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l grep -d 'Filter by key (k:), value (v:), header (h:NAME:)' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l grep -d 'Search the value, key (k:) or a header (h:NAME:)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l sample -d 'Only this share of the keys, e.g. 1%' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s s -l deserializer -d 'Decode records: auto, avro, int64, FILE, …' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l on-error -d 'On a bad record: fail (default), skip or raw' -r -f -a "fail\t''

@@ -302,7 +302,7 @@ impl JqFilter {
     pub fn edit(&self, input: &JqInput<'_>) -> Result<Vec<EditedRecord>, JqError> {
         let record = input.record();
         let object = Object::Lazy(input, self.compiled.guard);
-        let Compiled { program, tombstone_program, mask, .. } = &*self.compiled;
+        let Compiled { program, tombstone_program, mask, usage, .. } = &*self.compiled;
         let program = match tombstone_program {
             Some(tombstone_program) if record.value.is_none() => tombstone_program,
             Some(_) | None => program,
@@ -313,7 +313,7 @@ impl JqFilter {
         let mut records = Vec::new();
         let mut charge = Charge::default();
         let flow = evaluator.main(Value::Object(object.clone()), &mut |result| {
-            let edited = EditedRecord::of(&result, &object, record)?;
+            let edited = EditedRecord::of(&result, &object, record, usage.takes_key_from_value)?;
             exposure.check(&result, &evaluator.hashed.borrow(), true)?;
             charge.add(edited.size(record));
             records.push(edited);

@@ -246,11 +246,19 @@ pub enum Scalars {
     /// An empty cell is null if the field is nullable. A cell for a record, an array or a map holds
     /// JSON.
     CsvCells,
-    /// Like `Typed`, for JSON that was decoded with [`DecodeOptions::marks_invalid_utf8`].
+    /// Like `Typed`, for the result of an edit. A null member that the schema lacks is left out,
+    /// because one edit serves all versions of a schema.
+    Edited,
+    /// Like `Edited`, for JSON that was decoded with [`DecodeOptions::marks_invalid_utf8`].
     Marked,
 }
 
 impl Scalars {
+    /// Returns whether a member with this value is left out if the schema lacks it.
+    fn omits_unknown(self, value: &json::Json<'_>) -> bool {
+        matches!(self, Scalars::Edited | Scalars::Marked) && *value == json::Json::Null
+    }
+
     /// Returns the bytes of a string.
     fn bytes_of(self, text: &str) -> Cow<'_, [u8]> {
         if self == Scalars::Marked { unmark(text.as_bytes()) } else { text.as_bytes().into() }

@@ -9,6 +9,7 @@ use super::eval::{Env, Evaluator, is_single, variable};
 use super::expr::{Assignment, Binder, Computation, Expr, PatternSource};
 use super::headers;
 use super::interrupt::Steps;
+use super::masks;
 use super::memory::{self, Charge};
 use super::operators::{calculate, test};
 use super::paths;
@@ -57,12 +58,7 @@ impl<'a> Evaluator<'a> {
             }
             Computation::Hmac(key) => self.with(key, env, input, &mut |input, key| {
                 let pseudonym = hmac(&input, &key)?;
-                if let Value::String(text) = input {
-                    let mut hashed = self.hashed.borrow_mut();
-                    if hashed.last() != Some(&text) {
-                        hashed.push(text);
-                    }
-                }
+                masks::note_secrets(&input, &mut self.hashed.borrow_mut());
                 emit(pseudonym.within_limits()?)
             }),
             Computation::Range(start, end) => self.with(start, env, input, &mut |input, start| {

@@ -4,6 +4,8 @@
 //! jiff's instants end before the last day of 9999, which often means "never". So times are civil
 //! here, with an offset beside them.
 
+use std::cmp::Ordering;
+
 use jiff::civil::{Date, DateTime, date};
 use jiff::fmt::strtime::{BrokenDownTime, Config, PosixCustom};
 use jiff::fmt::temporal::Pieces;
@@ -82,6 +84,21 @@ fn seconds_of<'a>(text: &str) -> Option<Value<'a>> {
     }
     let since_epoch = time.duration_since(EPOCH) - offset.duration_since(Offset::UTC);
     Some(since_epoch.as_secs_f64().into())
+}
+
+/// Returns whether text starts like a date with a time.
+#[inline]
+pub(super) fn is_like_time(text: &str) -> bool {
+    matches!(text.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b' ', ..])
+}
+
+/// Orders two times of one day that differ in form, such as `…:00.000Z` and `…:00Z`.
+#[inline]
+pub(super) fn compare_forms(a: &str, b: &str) -> Option<Ordering> {
+    if a.len() == b.len() || !is_like_time(a) || !is_like_time(b) || a.get(..10) != b.get(..10) {
+        return None;
+    }
+    seconds_of(a)?.as_f64()?.partial_cmp(&seconds_of(b)?.as_f64()?)
 }
 
 fn break_down<'a>(value: &Value<'a>, zone: &TimeZone) -> Outcome<'a> {

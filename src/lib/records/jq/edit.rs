@@ -46,6 +46,7 @@ impl EditedRecord {
         result: &Value<'a>,
         input: &Object<'a>,
         record: &RecordView<'_>,
+        takes_key_from_value: bool,
     ) -> Outcome<'a, EditedRecord> {
         let Value::Object(object) = result else {
             return Err(Exception::fatal(
@@ -83,8 +84,9 @@ impl EditedRecord {
             None => Edit::Unchanged,
         };
         let key = key.edit()?.relative_to(record.key, || input.get("key"));
-        // As with `.key = .value.id`. Without a key, the tombstone would delete nothing.
-        if record.value.is_none() && key == Edit::Null {
+        // As with `.key = .value.id`. With a key made from null, the tombstone would delete nothing.
+        let is_made_from_null = takes_key_from_value && key != Edit::Unchanged;
+        if record.value.is_none() && (key == Edit::Null || is_made_from_null) {
             let template = "a tombstone would lose its key; to drop it, add select(.value != null)";
             return Err(Exception::fatal(template, &[]));
         }

@@ -76,7 +76,7 @@ impl<'a> Exposure<'a> {
         }
         match self.find_copy(result, hashed, is_record || result.is_record()) {
             Some(place) => refuse(&format!(
-                "a string that went through hmac is also in {place}; mask or delete that too"
+                "a value that went through hmac is also in {place}; mask or delete that too"
             )),
             None => Ok(()),
         }
@@ -93,8 +93,19 @@ impl<'a> Exposure<'a> {
         let mut search = |member: &str, whole: &Value<'a>| {
             let is_label = matches!(member, "key" | "key_b64" | "headers");
             whole.any_part(Some(member), &mut |name, part| {
-                let Value::String(text) = part else { return false };
                 let name = name.unwrap_or_default();
+                let is_named_by =
+                    |secret: &Text<'a>| reveals(name.as_bytes(), secret, false, false);
+                if !is_plain(name) && hashed.iter().any(is_named_by) {
+                    found = Some("the name of a field".to_owned());
+                    return true;
+                }
+                // Two numbers in the value are too often equal by chance.
+                let text = &match part {
+                    Value::String(text) => text.clone(),
+                    Value::Number(number) if is_label => number.as_written().to_string().into(),
+                    _ => return false,
+                };
                 let decoded =
                     name.ends_with("_b64").then(|| STANDARD.decode(&**text).ok()).flatten();
                 let bytes = decoded.as_deref().unwrap_or(text.as_bytes());
@@ -132,6 +143,19 @@ impl<'a> Exposure<'a> {
             own_name.unwrap_or_default() == name
                 && matches!(part, Value::String(own) if own.is(text))
         })
+    }
+}
+
+/// Adds the text of an input of `hmac`, or that of its items.
+pub(super) fn note_secrets<'a>(input: &Value<'a>, hashed: &mut Vec<Text<'a>>) {
+    let secret = match input {
+        Value::String(text) => text.clone(),
+        Value::Number(number) => number.as_written().to_string().into(),
+        Value::Array(_) => return input.visit_children(&mut |_, item| note_secrets(&item, hashed)),
+        Value::Null | Value::Bool(_) | Value::Object(_) => return,
+    };
+    if hashed.last() != Some(&secret) {
+        hashed.push(secret);
     }
 }
 

@@ -78,7 +78,11 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
 pub(super) fn absolute<'a>(value: &Value<'a>) -> Outcome<'a> {
     match value {
         Value::Number(exact) if exact.is_exact_integer() => {
-            if exact.to_f64() < 0.0 { negated(value) } else { Ok(value.clone()) }
+            if exact.to_f64() < 0.0 {
+                negated(value)
+            } else {
+                Ok(value.clone())
+            }
         }
         _ => Ok(number(value)?.abs().into()),
     }

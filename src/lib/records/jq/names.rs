@@ -196,7 +196,7 @@ impl Name {
         declaration: Declaration,
         root: &Value<'_>,
     ) -> Option<Doubt> {
-        let Mention { name, action, parent, .. } = &self.mention;
+        let Mention { name, action, .. } = &self.mention;
         // A parent that is absent does not show which fields belong in it.
         let is_evidence = |miss: &&Miss<'_>| match miss.likeness {
             Likeness::Spelling | Likeness::Typo => true,
@@ -207,7 +207,7 @@ impl Name {
         // A schema's path has no steps for the members that `.[]` takes from an object.
         let is_lacking = declaration == Declaration::Lacking
             && *action != Action::Assigned
-            && (finding.has_parent || !parent.contains(&Step::Each));
+            && (finding.has_parent || self.passes_only_arrays(root));
         let (mistake, similar) = match miss {
             Some(miss) if miss.likeness == Likeness::Elsewhere => ("path", miss.describe()),
             Some(miss) => ("name", miss.plain_name().to_owned()),

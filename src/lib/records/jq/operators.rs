@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 
 use jaq_core::ops::{Cmp, Math};
 
+use super::dates;
 use super::memory::{BYTES_MAX, too_large};
 use super::number::Number;
 use super::text::Text;
@@ -92,22 +93,30 @@ pub(super) fn split<'a>(text: &Text<'a>, separator: &str) -> Value<'a> {
 }
 
 pub(super) fn test<'a>(left: &Value<'a>, operator: Cmp, right: &Value<'a>) -> Outcome<'a, bool> {
-    let is_wanted = match operator {
-        Cmp::Eq => return Ok(equals(left, right)),
-        Cmp::Ne => return Ok(!equals(left, right)),
+    let is_wanted: fn(Ordering) -> bool = match operator {
+        Cmp::Eq => Ordering::is_eq,
+        Cmp::Ne => Ordering::is_ne,
         Cmp::Lt => Ordering::is_lt,
         Cmp::Le => Ordering::is_le,
         Cmp::Gt => Ordering::is_gt,
         Cmp::Ge => Ordering::is_ge,
     };
-    // In jq every string is greater than every number, so a filter would select all or nothing.
-    if let (Value::String(_), Value::Number(_)) | (Value::Number(_), Value::String(_)) =
-        (left, right)
-    {
-        let template = "cannot order %v against %v; convert the string with tonumber";
-        return Err(Exception::fatal(template, &[left, right]));
-    }
-    Ok(is_wanted(compare(left, right)))
+    let result = is_wanted(compare(left, right));
+    let template = match (left, right) {
+        // In jq every string is greater than every number, so a filter would select all or nothing.
+        (Value::String(_), Value::Number(_)) | (Value::Number(_), Value::String(_))
+            if !matches!(operator, Cmp::Eq | Cmp::Ne) =>
+        {
+            "cannot order %v against %v; convert the string with tonumber, or a time with fromdate"
+        }
+        (Value::String(a), Value::String(b))
+            if dates::compare_forms(a, b).is_some_and(|by_time| is_wanted(by_time) != result) =>
+        {
+            "%v and %v compare differently as text than as times; convert both with fromdate"
+        }
+        _ => return Ok(result),
+    };
+    Err(Exception::fatal(template, &[left, right]))
 }
 
 pub(super) fn equals(left: &Value<'_>, right: &Value<'_>) -> bool {

@@ -45,7 +45,8 @@ fn required(expr: &Expr, depth: usize) -> Option<Vec<&str>> {
         _ if depth > DEPTH_MAX => None,
         Kind::Compute(Computation::Compare(left, Cmp::Eq, right)) => {
             let literal = if is_field(left) { right } else { left };
-            let text = literal.literal_text()?;
+            // The same time in another form is an error.
+            let text = literal.literal_text().filter(|text| !super::dates::is_like_time(text))?;
             (is_field(left) || is_field(right)).then(|| vec![text])
         }
         // `select` and `and`

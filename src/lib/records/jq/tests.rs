@@ -274,7 +274,36 @@ fn a_tombstone_stays_one_and_gets_the_other_edits() {
             "{code}"
         );
     }
-    assert_fails(edit(".key = .value.id", None), "would lose its key");
+    for code in [
+        ".key = .value.id",
+        ".key = (.value.id | tostring)",
+        r#".value.id as $id | .key += "-\($id)""#,
+        "{key: (.value | tojson), value}",
+    ] {
+        assert_fails(edit(code, None), "would lose its key");
+    }
+    for code in [
+        ".key = (.value.id // .key)",
+        ".key = (if .value == null then .key + .key else .value.id end)",
+    ] {
+        assert!(edit(code, None).is_ok(), "{code}");
+    }
+}
+
+#[test]
+fn a_comparison_that_only_looks_right_is_an_error() {
+    let value = br#"{"at":"2026-01-01T00:00:00.000Z"}"#;
+    for (code, cause) in [
+        (r#".value.at >= "2026-01-01T00:00:00Z""#, "fromdate"),
+        (r#".value.at == "2026-01-01T00:00:00Z""#, "fromdate"),
+        (r#".value.at > "2026-01-01 12:00""#, "fromdate"),
+        (r#".partition == "0""#, "remove the quotes"),
+    ] {
+        let input = JqInput::new(&record(Some(value)), Embed::Value);
+        assert_fails(filter(code).selects(&input), cause);
+    }
+    let code = r#".value.at | . < "2026-01-01T00:00:01Z", . >= "2026-01-01""#;
+    assert_eq!(run(code, value).as_deref(), Ok("true true"));
 }
 
 #[test]
@@ -356,6 +385,8 @@ fn mistakes_that_need_no_record_are_found_at_the_start() {
         (r#"hmac("$SALT")"#.to_owned(), "hmac(env.SALT)"),
         (r#"def m($k): hmac($k); m("${SALT}")"#.to_owned(), "hmac(env.SALT)"),
         ("hmac($SALT)".to_owned(), "write env.SALT"),
+        (r#".value |= with_entries(select(.name != "a"))"#.to_owned(), ".key and .value"),
+        (r#".value |= with_entries(select(.key | IN(["a"])))"#.to_owned(), "equals an array"),
         (".status".to_owned(), ".value.status"),
         (".vaule.id".to_owned(), "nearest: value"),
         (r#".headers[] | select(.key == "a")"#.to_owned(), "it has .name and .value"),
@@ -439,10 +470,14 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (r#".key = .value.email | .value.email |= hmac("k")"#, r#"{"email":"SECRET"}"#, "the key"),
         (mask, r#"{"email":"web"}"#, "a header"),
         (mask, r#"{"email":"k"}"#, "the key"),
+        (mask, r#"{"email":["k"]}"#, "the key"),
+        (mask, r#"{"email":"SECRET@a","by":{"SECRET@a":1}}"#, "the name of a field"),
+        (mask, r#"{"email":null,"Email":"SECRET"}"#, ".value.Email is there"),
+        (r#".key = .value.n | .value.n |= hmac("k")"#, r#"{"n":123}"#, "the key"),
         (walk, r#"{"email":"SECRET""#, "not valid JSON"),
         (walk, "email=SECRET", "not valid JSON"),
         (walk, r#"{"a":[{"e_mail":"SECRET"}]}"#, ".value.a[].e_mail is there"),
-        ("del(.. | .email?)", r#"{"email":"SECRET",}"#, "not valid JSON"),
+        ("del(.. | objects | .email)", r#"{"email":"SECRET",}"#, "not valid JSON"),
         ("del(.headers.Source)", "{}", ".headers.source is there"),
     ] {
         let error = edit(code, Some(value.as_bytes())).expect_err(value);

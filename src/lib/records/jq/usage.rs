@@ -36,6 +36,8 @@ pub(super) struct Usage {
     pub mentions: Vec<Mention>,
     /// Whether it edits members of the value, or searches the value for parts to edit.
     pub edits_within_value: bool,
+    /// Whether it makes the key from the value, and never tests whether that is null.
+    pub takes_key_from_value: bool,
     /// The first mistake that no record is needed for.
     pub mistake: Option<String>,
     /// The terms whose outputs are compared with something of a known type.

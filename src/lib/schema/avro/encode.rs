@@ -25,7 +25,7 @@ pub(super) fn encode(
     out: &mut Vec<u8>,
 ) -> Result {
     let source = match scalars {
-        Scalars::Typed | Scalars::Marked => Source::Json,
+        Scalars::Typed | Scalars::Edited | Scalars::Marked => Source::Json,
         Scalars::CsvCells => Source::Cell,
     };
     let mut encoder = Encoder {
@@ -139,6 +139,9 @@ impl Encoder<'_> {
             let is_in_order = record.fields.get(at).is_some_and(|field| field.name == *key);
             let position = if is_in_order { Some(at) } else { record.by_name.get(&**key).copied() };
             let Some(at) = position else {
+                if self.scalars.omits_unknown(value) {
+                    continue;
+                }
                 return Err(DataError::new(
                     format!("a field of record {}", excerpt(name)),
                     UNKNOWN_FIELD,

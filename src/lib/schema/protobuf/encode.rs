@@ -122,9 +122,12 @@ impl Encoder<'_> {
             }
             let invalid =
                 |expected: String, found: &str| DataError::new(expected, found).in_field(name);
-            let position = *message.by_name.get(&**name).ok_or_else(|| {
-                invalid(format!("a field of {}", message.name), "an unknown name")
-            })?;
+            let Some(&position) = message.by_name.get(&**name) else {
+                if self.scalars.omits_unknown(json) {
+                    continue;
+                }
+                return Err(invalid(format!("a field of {}", message.name), "an unknown name"));
+            };
             let field = &message.fields[position];
             let holds_null = || {
                 !field.is_repeated()

@@ -51,7 +51,9 @@ impl Name {
             let is_present = self.is_in(parent);
             finding.is_present |= is_present;
             finding.has_parent |= self.is_header() || matches!(parent, Value::Object(_));
-            if is_present && !is_thorough {
+            // A mask of a null `email` hides nothing if `Email` has the address.
+            let is_filled = is_present && !parent.member(wanted).is_some_and(|it| it.is_null());
+            if is_filled && !is_thorough {
                 return;
             }
             self.for_each_child(parent, &mut |name, value| {
@@ -60,7 +62,9 @@ impl Name {
                     && *name != *wanted
                 {
                     let path = [path, &[Some(name)]].concat();
-                    finding.misses.push(self.miss(path, value, likeness, is_present));
+                    let is_beside =
+                        if likeness == Likeness::Spelling { is_filled } else { is_present };
+                    finding.misses.push(self.miss(path, value, likeness, is_beside));
                 }
             });
         });
@@ -107,6 +111,18 @@ impl Name {
                 ));
             }
         });
+    }
+
+    /// Returns whether the record shows that each `.[]` on the way to the name takes items.
+    pub(super) fn passes_only_arrays(&self, root: &Value<'_>) -> bool {
+        let parent = &self.mention.parent;
+        (0..parent.len()).filter(|at| parent[*at] == Step::Each).all(|at| {
+            let mut is_array = false;
+            visit_at(root, &parent[..at], &mut Vec::new(), &mut |part, _| {
+                is_array |= matches!(part, Value::Array(_));
+            });
+            is_array
+        })
     }
 
     /// Returns the names in the first parent.

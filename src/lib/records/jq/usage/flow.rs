@@ -85,10 +85,12 @@ impl Place {
         self.steps.first().is_some_and(|first| first.is_name(member))
     }
 
-    /// Returns whether this is the key, or a named part of the key, the value or the headers.
+    /// Returns whether this is the key, a number of the record, or a named part of the key, the
+    /// value or the headers.
     pub fn is_field(&self) -> bool {
         let has_name = self.steps.iter().skip(1).any(|step| matches!(step, Step::Name(_)));
-        self.is_exact && (self.is_in("key") || has_name) && !self.steps.contains(&Step::Entries)
+        let is_own = ["key", "partition", "offset", "timestamp"].iter().any(|it| self.is_in(it));
+        self.is_exact && (is_own || has_name) && !self.steps.contains(&Step::Entries)
     }
 }
 

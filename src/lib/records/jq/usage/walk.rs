@@ -35,6 +35,9 @@ pub(super) struct Walk<'t> {
     created: Vec<&'t str>,
     /// The functions that are being visited.
     pub calls: Vec<&'t Def<&'t str>>,
+    /// How often something has been computed from the value so far.
+    value_uses_count: usize,
+    tests_for_tombstones: bool,
     visits_count: usize,
     stack: StackBase,
 }
@@ -83,6 +86,7 @@ impl<'t> Walk<'t> {
             members: BTreeSet::new(),
             mentions: Vec::new(),
             edits_within_value: false,
+            takes_key_from_value: false,
             mistake: None,
             expectations: Vec::new(),
             value_edits: HashMap::new(),
@@ -93,6 +97,8 @@ impl<'t> Walk<'t> {
             replaced: Vec::new(),
             created: Vec::new(),
             calls: Vec::new(),
+            value_uses_count: 0,
+            tests_for_tombstones: false,
             visits_count: 0,
             stack: StackBase::here(),
         }
@@ -111,6 +117,7 @@ impl<'t> Walk<'t> {
             self.usage.mentions.clear();
             self.usage.value_edits.clear();
         }
+        self.usage.takes_key_from_value &= !self.tests_for_tombstones;
         let decided_by = self.usage.decided_by.clone();
         self.consume(results);
         self.usage.shown = std::mem::replace(&mut self.usage.decided_by, decided_by);
@@ -167,6 +174,7 @@ impl<'t> Walk<'t> {
     /// Notes that all of these values is used.
     pub fn consume(&mut self, flow: &Flow) {
         for place in &flow.places {
+            self.value_uses_count += usize::from(place.is_in("value"));
             *self.reach(place) = Fields::All;
         }
     }
@@ -244,12 +252,20 @@ impl<'t> Walk<'t> {
                 }
                 (_, Some(value)) => {
                     self.operand(key, cx);
-                    self.operand(value, cx);
+                    self.new_content(value, cx, name == Some("key") && cx.input.is_record());
                     self.created.extend(name);
                 }
             }
         }
         Flow::COMPUTED
+    }
+
+    /// Visits the term that gives a field its content.
+    fn new_content(&mut self, term: &'t Term<'t>, cx: Context<'_, 't>, is_key: bool) -> Flow {
+        let uses_count = self.value_uses_count;
+        let content = self.operand(term, cx);
+        self.usage.takes_key_from_value |= is_key && self.value_uses_count > uses_count;
+        content
     }
 
     /// `(.a.b)?` makes the names optional. `try (.a.b == 1)` only hides errors.
@@ -416,6 +432,14 @@ impl<'t> Walk<'t> {
                 [object @ .., Step::Entries, Step::Each] if name == "value" => {
                     child.steps = [object, &[Step::Each]].concat();
                 }
+                [.., Step::Entries, Step::Each] if name != "key" => {
+                    let is_created = action == Action::Assigned || self.created.contains(&name);
+                    if is_checked && !cx.is_optional && !is_created {
+                        self.note_mistake(format!(
+                            "an entry has no member '{name}'; it has .key and .value"
+                        ));
+                    }
+                }
                 [first, Step::Each] if first.is_name("headers") => {
                     let is_required = !cx.is_optional && action != Action::Assigned;
                     if is_checked && is_required && !HEADER_MEMBERS.contains(&name) {
@@ -543,7 +567,8 @@ impl<'t> Walk<'t> {
         let is_in_headers = target.places.iter().any(|place| place.is_in("headers"));
         let role = if is_in_headers { Role::Chooses } else { Role::Acts(Action::Read) };
         let input = if matches!(operator, BinaryOp::Update) { &target } else { cx.input };
-        let new = self.operand(operand, Context { role, ..cx.on(input) });
+        let is_key = target.places.iter().any(|place| place.is_in("key"));
+        let new = self.new_content(operand, Context { role, ..cx.on(input) }, is_key);
         let is_reshaped = match operator {
             BinaryOp::UpdateMath(operator) => {
                 self.merge(&target, *operator, operand, cx);
@@ -635,8 +660,14 @@ impl<'t> Walk<'t> {
         other: &'t Term<'t>,
         cx: Context<'_, 't>,
     ) {
+        let is_value = |place: &Place| place.steps.len() == 1 && place.is_in("value");
+        self.tests_for_tombstones |=
+            matches!(other, Term::Call("null", _)) && subject.places.iter().any(is_value);
         for place in subject.places.iter().filter(|place| place.is_exact) {
             let Some((steps, form)) = holder_of_name(&place.steps) else { continue };
+            if matches!(other, Term::Arr(_)) {
+                self.note_mistake("a name never equals an array; write IN(\"a\", \"b\")");
+            }
             let is_read = form == Form::HeaderName && cx.role == Role::Acts(Action::Read);
             let action = if is_read { Action::Read } else { Action::Changed };
             let holder = Place { steps: steps.to_vec(), is_exact: true };

@@ -120,7 +120,7 @@ impl Map {
         let view = RecordView { headers: record.headers, ..view };
         let edits = self.edit(record, (&view, embed), decoder, problems)?;
 
-        let scalars = if decoder.has_marks() { Scalars::Marked } else { Scalars::Typed };
+        let scalars = if decoder.has_marks() { Scalars::Marked } else { Scalars::Edited };
         let [decoded_key, decoded_value] = decoder.decoded(needs);
         let key = Source {
             record,

@@ -225,10 +225,9 @@ fn integer_of(text: &str) -> Option<i64> {
 }
 
 /// Reads a key as Kafka's `LongSerializer`, `IntegerSerializer` or `ShortSerializer` writes it,
-/// unless it is text.
+/// unless its bytes are digits: the text `12` must not count as 12594.
 fn binary_integer(key: &[u8]) -> Option<i64> {
-    let is_text = || str::from_utf8(key).is_ok_and(|text| !text.contains(char::is_control));
-    if !matches!(key.len(), 2 | 4 | 8) || is_text() {
+    if !matches!(key.len(), 2 | 4 | 8) || key.iter().all(u8::is_ascii_digit) {
         return None;
     }
     let sign = -i64::from(key[0] >= 0x80);
