@@ -52,7 +52,7 @@ pub struct ClientConfig {
     /// one set last wins.
     pub reconnect_backoff_max: Duration,
     /// `retry.backoff.ms`: the delay before the first retry. It doubles with each failure, with up
-    /// to 20 % jitter.
+    /// to 20 % jitter. The wait for a new topic or coordinator starts at a fraction of it.
     pub retry_backoff: Duration,
     /// `retry.backoff.max.ms`: the maximum retry delay. Set it equal to `retry_backoff` for a
     /// constant delay without jitter.

@@ -64,12 +64,7 @@ impl Attempts<'_> {
         } else {
             config.api_timeout
         };
-        let first = if error.code() == Some(ErrorCode::ConcurrentTransactions) {
-            backoff::CONCURRENT_TRANSACTIONS
-        } else {
-            config.retry_backoff
-        };
-        let wait = Backoff { first, max: config.retry_backoff_max }.jittered(self.count);
+        let wait = config.retry_policy_after(&error).jittered(self.count);
         if !error.is_retriable() || self.started.elapsed() + wait >= limit {
             return Err(error);
         }
@@ -85,6 +80,22 @@ impl ClientConfig {
     /// Returns the backoff from `retry.backoff.ms` to `retry.backoff.max.ms`.
     pub(super) fn retry_policy(&self) -> Backoff {
         Backoff { first: self.retry_backoff, max: self.retry_backoff_max }
+    }
+
+    /// Like [`ClientConfig::retry_policy`], but starts lower if the cause is brief.
+    pub(super) fn retry_policy_after(&self, error: &ClientError) -> Backoff {
+        let first = match error.code() {
+            Some(ErrorCode::ConcurrentTransactions) => backoff::CONCURRENT_TRANSACTIONS,
+            // A new topic or coordinator is usually ready within milliseconds.
+            Some(
+                ErrorCode::LeaderNotAvailable
+                | ErrorCode::NotCoordinator
+                | ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::CoordinatorLoadInProgress,
+            ) => self.retry_backoff / 32,
+            Some(_) | None => self.retry_backoff,
+        };
+        Backoff { first, ..self.retry_policy() }
     }
 
     /// Returns the backoff from `reconnect.backoff.ms` to `reconnect.backoff.max.ms`.

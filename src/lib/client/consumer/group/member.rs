@@ -208,6 +208,7 @@ impl Member {
     async fn back_off(&mut self, error: ClientError) {
         self.client.forget_coordinator(&self.group);
         let had_no_response = error.code().is_none();
+        let policy = self.client.config().retry_policy_after(&error);
         {
             let failure = &mut self.shared.state().coordinator_failure;
             let since = failure.as_ref().map_or_else(Instant::now, |(since, _)| *since);
@@ -222,8 +223,7 @@ impl Member {
             )
             .await;
         }
-        let config = self.client.config();
-        tokio::time::sleep(config.retry_policy().jittered(self.failures)).await;
+        tokio::time::sleep(policy.jittered(self.failures)).await;
         self.failures = self.failures.saturating_add(1);
     }
 }
