@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 import time
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -83,10 +84,10 @@ class Klog(Server):
 class Klogs(Server):
     """Three nodes of a local cluster."""
 
-    def __init__(self, binary: Path, work: Path) -> None:
+    def __init__(self, binary: Path, work: Path, configs: Sequence[str] = (AS_KAFKA,)) -> None:
         self.binary, self.data = binary, work / "clusters"
         began = time.monotonic()
-        self.run("up", "-n", "3", "--port", "auto", "-d", "--set", "min.insync.replicas=2", "--set", AS_KAFKA)
+        self.run("up", "-n", "3", "--port", "auto", "-d", "--set", "min.insync.replicas=2", *(f"--set={one}" for one in configs))
         self.up_ms = (time.monotonic() - began) * 1000
         status = json.loads(self.run("status", "--json"))
         self.address, self.pids = status["brokers"], [node["pid"] for node in status["nodes"]]
