@@ -24,7 +24,7 @@ pub mod broker {
         pub use crate::broker::inspect::{
             BatchHeader, Corrupted, DataDir, DataDirError, FoundBatch, Partition, Piece, Repaired,
             Verified, awaiting_repair, corrupt, data_dir, partitions, repair, repair_data_dir,
-            scan, verify, verify_data_dir,
+            scan, verify, verify_data_dir, verify_journal,
         };
     }
 

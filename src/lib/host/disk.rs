@@ -37,6 +37,37 @@ pub fn sync_file_system(sync: impl FnOnce() -> io::Result<()>) -> io::Result<()>
     sync()
 }
 
+/// Runs `sync` for all items at the same time, so that they wait for the disk only once. A
+/// simulation runs them in order.
+///
+/// It returns the first item's error first. A lack of descriptors must not hide that a later item
+/// has lost data, so list first what has records.
+pub fn together<T: Sync, E: Send>(
+    items: &[T],
+    sync: impl Fn(&T) -> Result<(), E> + Sync,
+) -> Result<(), E> {
+    const THREADS_MAX: usize = 12;
+    if items.len() <= 1 || super::is_simulated() {
+        return items.iter().try_for_each(sync);
+    }
+    items.chunks(THREADS_MAX).try_for_each(|items| {
+        std::thread::scope(|scope| {
+            let sync = &sync;
+            let start = |item| std::thread::Builder::new().spawn_scoped(scope, move || sync(item));
+            let started = Vec::from_iter(items[1..].iter().map(|item| (item, start(item))));
+            let mut result = sync(&items[0]);
+            for (item, thread) in started {
+                // Without a thread, it runs here.
+                result = result.and(thread.map_or_else(
+                    |_| sync(item),
+                    |thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+                ));
+            }
+            result
+        })
+    })
+}
+
 /// Marks a place where a thread of its own has blocked on the disk. It takes time only in a
 /// simulation, which does its I/O in an instant.
 #[inline]

@@ -12,7 +12,8 @@
 //! system bookkeeping for every 4 KiB, whereas a long write lets the kernel use large folios. A
 //! background job therefore fills a busy file's next window with zeros before it maps it. For the
 //! same reason, a busy file's `pwrite` is padded with zeros, so that it does not start and end in
-//! small folios.
+//! small folios. A sync writes those zeros to the disk, so they stay a small part of the data that
+//! has come since the last one.
 //!
 //! A copy-on-write file system gets no windows. It allocates on every write despite preallocation,
 //! so a full disk would raise SIGBUS.
@@ -50,6 +51,8 @@ const FOLIO_BYTES: u64 = 128 << 10;
 /// Padding starts only after this many bytes, so that many slow files waste no memory. It stops
 /// this far from the file's maximum size, so that the closed file has no tail.
 const UNPADDED_BYTES: u64 = 2 << 20;
+/// The data since the last sync must be this many times as long as the zeros after it.
+const DATA_PER_ZEROS: u64 = 8;
 /// The maximum number of slices in one call (`IOV_MAX`).
 const SLICES_MAX: usize = 1024;
 /// The maximum size of a window that an append opens inline, which bounds its latency.
@@ -88,6 +91,8 @@ pub struct Appender {
     budgets: [&'static ResourceBudget; 2],
     /// The position from which writes are padded, or `None` if the file system has no large folios.
     pads_from: Option<u64>,
+    /// The value of `end` at the last sync, if there was one.
+    synced_at: Option<u64>,
     /// The end position of the last padding.
     padded: u64,
     /// The start of the window requested from a [`PrefaultJob`]. Call `finish_prefault` before
@@ -260,6 +265,7 @@ impl Appender {
             has_windows,
             budgets: [&MAPPINGS, &DESCRIPTORS],
             pads_from,
+            synced_at: None,
             padded: end,
             end,
             window: None,
@@ -282,6 +288,21 @@ impl Appender {
     /// Changes the size at which the file will be closed.
     pub fn set_bytes_max(&mut self, bytes_max: u64) {
         self.windows_end = windows_end_of(bytes_max);
+    }
+
+    /// Records that the file was synced, and so will probably be again.
+    pub(crate) fn note_sync(&mut self) {
+        self.synced_at = Some(self.end);
+    }
+
+    /// Returns how many zeros may be written after the data.
+    fn zeros_max(&self) -> u64 {
+        self.synced_at.map_or(u64::MAX, |at| (self.end - at) / DATA_PER_ZEROS)
+    }
+
+    /// Returns the size of the next window. One that is too small to be filled is always allowed.
+    fn next_window_bytes(&self) -> u64 {
+        self.window_bytes.min(self.zeros_max().max(FILLED_WINDOW_BYTES_MIN / 2))
     }
 
     /// Returns the file.
@@ -465,7 +486,7 @@ impl Appender {
             .flatten()
             .map(Window::end)
             .fold(self.padded, u64::max);
-        let is_busy = self.end >= self.pads_from?;
+        let is_busy = self.end >= self.pads_from? && self.zeros_max() >= FOLIO_BYTES;
         (is_busy && filled < end && to + (end - self.end) + UNPADDED_BYTES <= self.windows_end)
             .then_some(to - end)
     }
@@ -513,7 +534,7 @@ impl Appender {
             if allowed < WINDOW_BYTES_MIN {
                 return Err(io::ErrorKind::StorageFull.into());
             }
-            let bytes_len = self.window_bytes.min(INLINE_WINDOW_BYTES_MAX).min(allowed);
+            let bytes_len = self.next_window_bytes().min(INLINE_WINDOW_BYTES_MAX).min(allowed);
             let end = self.window_end(at, bytes_len);
             self.window = Some(Window::open(&self.file, at, end)?);
             self.window_bytes = (self.window_bytes * 2).min(WINDOW_BYTES_MAX);
@@ -537,15 +558,15 @@ impl Appender {
         if !self.used_window
             || self.requested_from.is_some()
             || self.next.is_some()
-            || self.window_bytes < FILLED_WINDOW_BYTES_MIN
-            || space > self.window_bytes / 2
+            || self.next_window_bytes() < FILLED_WINDOW_BYTES_MIN
+            || space > self.next_window_bytes() / 2
         {
             return None;
         }
         let start = window.end();
         self.window_bytes = self.window_bytes.min(self.file.ahead_bytes_max());
         self.window_bytes = self.window_bytes.max(WINDOW_BYTES_MIN);
-        let end = self.window_end(start, self.window_bytes);
+        let end = self.window_end(start, self.next_window_bytes());
         if end <= start || self.window_bytes < FILLED_WINDOW_BYTES_MIN {
             return None;
         }

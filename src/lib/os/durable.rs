@@ -129,7 +129,7 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Makes all files in the directory `path` durable. On Linux, it syncs their whole file system.
+/// Makes all files in the directory `path` durable. It may sync their whole file system.
 pub fn sync_all(path: &Path) -> io::Result<()> {
     host::disk::sync_file_system(|| sys::sync_all(path))
 }

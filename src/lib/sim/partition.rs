@@ -446,6 +446,7 @@ impl SimPartition {
                 id,
                 broker_epoch: Some(broker_epoch),
                 log_start: Some(log_start),
+                synced_end: None,
                 phase: attempt,
             });
             match self.driver().fetch_with_report(

@@ -40,10 +40,14 @@ pub(crate) const OUTDATED: &str = "outdated";
 pub const QUORUM_LOG: &str = "raft.log";
 /// The files of the journal. A name with `-0` would be that of a partition.
 pub(crate) const JOURNALS: [&str; 2] = ["klog-journal.0", "klog-journal.1"];
+/// Exists while both files of the journal must, and holds the first file number of the run.
+pub(crate) const JOURNAL_MARKER: &str = "klog-unflushed";
+/// The directory for damaged files, in a data directory or a partition directory.
+pub(crate) const QUARANTINE: &str = "quarantine";
 /// Holds the disk space that a node needs to start and stop on a full disk.
 pub(crate) const RESERVE: &str = "klog-reserve";
 /// All entries of a data directory that are not partitions.
-pub const OF_NODE: [&str; 16] = [
+pub const OF_NODE: [&str; 18] = [
     LOCK,
     CLEAN,
     META,
@@ -59,6 +63,8 @@ pub const OF_NODE: [&str; 16] = [
     QUORUM,
     JOURNALS[0],
     JOURNALS[1],
+    JOURNAL_MARKER,
+    QUARANTINE,
     RESERVE,
 ];
 

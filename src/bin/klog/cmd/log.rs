@@ -261,9 +261,10 @@ fn dump(args: DumpArgs, ctx: &Context) -> anyhow::Result<()> {
         if let Err(error) = partition.check_complete() {
             dumper.report_problem(&partition.dir, error);
         }
-        for segment in &partition.segments {
-            dumper.dump_segment(partition, &segment.path)?;
-        }
+        dumper.dump_partition(partition)?;
+    }
+    for problem in inspect::verify_journal(&inspect::data_dir(&args.dir, &partitions))? {
+        dumper.report_problem(&problem.file, &problem.what);
     }
     dumper.stdout.flush()?;
     if dumper.has_failed { Err(SilentExit(FAILED).into()) } else { Ok(()) }
@@ -284,10 +285,13 @@ struct Dumper {
 
 impl Dumper {
     /// Fails only if stdout cannot be written or a record does not fit the format.
-    fn dump_segment(&mut self, partition: &Partition, path: &Path) -> anyhow::Result<()> {
+    fn dump_partition(&mut self, partition: &Partition) -> anyhow::Result<()> {
         let mut formatted = Ok(());
         let mut written = Ok(());
-        let scanned = inspect::scan(path, |piece| {
+        partition.scan(|path, piece| {
+            let Ok(piece) = piece.map_err(|error| self.report_problem(path, error)) else {
+                return ControlFlow::Continue(());
+            };
             formatted = self.format_piece(partition, path, piece);
             // The records before one that does not fit the format are still printed.
             written = self.stdout.write_all(&self.buffer);
@@ -302,9 +306,6 @@ impl Dumper {
         if let Err(failure) = formatted {
             self.stdout.flush()?;
             return Err(failure.into());
-        }
-        if let Err(error) = scanned {
-            self.report_problem(path, error);
         }
         Ok(())
     }

@@ -28,6 +28,8 @@ const FRAME_BYTES_MAX: usize = 4 << 20;
 const INLINE_BYTES_MAX: usize = 32 << 10;
 const INLINE_AFTER_ROUNDS: u32 = 8;
 const INLINE_TIME_MAX: Duration = Duration::from_millis(1);
+/// A checkpoint runs this many flushes at once. A commit of the journal waits for the disk behind them.
+const CHECKPOINT_FLUSHES_MAX: usize = 2;
 /// The lower bound of the configured interval between checkpoints.
 const CHECKPOINT_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
@@ -163,7 +165,7 @@ impl Syncer {
     /// Checkpoints each file of the journal that is full, and the active one at an interval.
     pub async fn checkpoints(self: Arc<Self>) {
         // A separate queue, so that a request's flush does not wait behind thousands of these.
-        let flushes = Flushes::new(self.supervisor.clone());
+        let flushes = Flushes::with_threads(self.supervisor.clone(), CHECKPOINT_FLUSHES_MAX);
         loop {
             let interval = Duration::from_millis(self.metadata.config().flush_checkpoint_ms);
             let interval = interval.max(CHECKPOINT_INTERVAL_MIN);

@@ -6,6 +6,7 @@
 
 mod aborted;
 mod corrupt;
+mod journaled;
 mod repair;
 mod scan;
 mod verify;
@@ -13,10 +14,11 @@ mod verify;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::broker::log::{
-    DamageReport, Journal, MANIFEST, SWAP_ENDING, SWAP_LEFT, audit, has_recorded_damage,
-    partition_of,
+    DamageReport, JournalContents, MANIFEST, SWAP_ENDING, SWAP_LEFT, Tail, audit,
+    has_recorded_damage, partition_of,
 };
 pub use crate::broker::log::{DataDir, DataDirError};
 pub use crate::protocol::records::BatchHeader;
@@ -24,7 +26,7 @@ use crate::types::{OrderBy as _, files};
 pub use corrupt::{Corrupted, corrupt};
 pub use repair::{Repaired, repair, repair_data_dir};
 pub use scan::{FoundBatch, Piece, scan};
-pub use verify::{Verified, verify, verify_data_dir};
+pub use verify::{Verified, verify, verify_data_dir, verify_journal};
 
 /// A partition directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,8 +41,8 @@ pub struct Partition {
     pub dir: PathBuf,
     /// The segments, in offset order.
     pub segments: Vec<Segment>,
-    /// Whether the segments may lack records that a broker would recover from its journal.
-    is_journaled: bool,
+    /// Its batches in the journal. After a power loss, the segments may lack them.
+    journaled: Arc<Tail>,
 }
 
 /// A segment file.
@@ -65,10 +67,18 @@ impl Segment {
 /// names it directly.
 pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     let mut found = list_partitions(path)?;
-    let journaled = Journal::unrecovered(&data_dir(path, &found))?;
-    for partition in &mut found {
-        partition.is_journaled =
-            partition_of(&partition.dir).is_some_and(|tp| journaled.contains(&tp));
+    let data = data_dir(path, &found);
+    if DataDir::is_complete(&data) {
+        return Ok(found);
+    }
+    let mut journal = JournalContents::read(&data)?;
+    for found in &mut found {
+        // The journal continues only the last segment.
+        let has_last =
+            partition(&found.dir)?.is_some_and(|it| it.segments.last() == found.segments.last());
+        if has_last && let Some(tp) = partition_of(&found.dir) {
+            found.journaled = Arc::new(journal.take_tail(&tp)?);
+        }
     }
     Ok(found)
 }
@@ -89,6 +99,7 @@ fn list_partitions(path: &Path) -> io::Result<Vec<Partition>> {
         return Ok(vec![partition_dir]);
     }
 
+    let may_have_lost_files = path.join(files::QUORUM).exists() && !DataDir::is_complete(path);
     let mut found = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
@@ -99,6 +110,7 @@ fn list_partitions(path: &Path) -> io::Result<Vec<Partition>> {
             // A directory such as `backup-2024` only looks like a partition.
             let is_of_log = !partition_dir.segments.is_empty()
                 || partition_dir.dir.join(files::PARTITION_METADATA).exists()
+                || may_have_lost_files
                 || partition_dir.check_complete().is_err();
             if is_of_log {
                 found.push(partition_dir);
@@ -119,21 +131,8 @@ impl Partition {
         audit(&data_dir(&self.dir, std::slice::from_ref(self)), &self.dir)
     }
 
-    /// Fails if some records may exist only in the journal.
-    fn check_recovered(&self) -> io::Result<()> {
-        if self.is_journaled {
-            return Err(io::Error::other(
-                "after a power loss, or in a copy of a directory that was in use, some records may \
-                 exist only in the journal: start 'klog serve' once on the data directory",
-            ));
-        }
-        Ok(())
-    }
-
-    /// Fails if some records may exist only in the journal, or in a `.swap` file of an interrupted
-    /// Kafka compaction.
+    /// Fails if some records may exist only in a `.swap` file of an interrupted Kafka compaction.
     pub fn check_complete(&self) -> io::Result<()> {
-        self.check_recovered()?;
         let entries = fs::read_dir(&self.dir)?.collect::<io::Result<Vec<_>>>()?;
         match entries
             .iter()
@@ -205,7 +204,7 @@ fn unnamed_partition(dir: &Path) -> Partition {
         number: 0,
         dir: dir.to_owned(),
         segments: Vec::new(),
-        is_journaled: false,
+        journaled: Arc::default(),
     }
 }
 
@@ -246,7 +245,14 @@ fn partition(dir: &Path) -> io::Result<Option<Partition>> {
         }
     }
     segments.order_by_key(|segment| segment.base);
-    Ok(Some(Partition { name, topic, number, dir: dir.to_owned(), segments, is_journaled: false }))
+    Ok(Some(Partition {
+        name,
+        topic,
+        number,
+        dir: dir.to_owned(),
+        segments,
+        journaled: Arc::default(),
+    }))
 }
 
 /// Parses the base offset in the name of a `.log` file.

@@ -46,7 +46,12 @@ struct ByteRange {
 /// broker is using the directory.
 pub fn repair(partition: &Partition, dry: bool) -> io::Result<Repaired> {
     // A repair would turn the missing records into a gap, which recovery does not fill.
-    partition.check_recovered()?;
+    if partition.needs_replay() {
+        return Err(io::Error::other(
+            "after a power loss, some records exist only in the journal: the next start of the \
+             node recovers them, and 'klog log dump' prints them",
+        ));
+    }
     check_names(partition)?;
 
     let mut done = Vec::new();

@@ -50,7 +50,7 @@ pub enum Piece<'a> {
 pub struct FoundBatch<'a> {
     /// The position in the file.
     pub position: u64,
-    view: BatchView<'a>,
+    pub(super) view: BatchView<'a>,
 }
 
 impl FoundBatch<'_> {

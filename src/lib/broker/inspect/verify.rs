@@ -10,7 +10,9 @@ use std::path::{Path, PathBuf};
 use super::aborted::{Aborted, Transactions};
 use super::scan::{Piece, entries, scan_before};
 use super::{Partition, Segment};
-use crate::broker::log::{DataDirError, audit_data_dir, is_exchanging};
+use crate::broker::log::{
+    DamageReport, DataDir, DataDirError, JournalContents, audit_data_dir, is_exchanging,
+};
 use crate::broker::quorum::{Quorum, QuorumConfig, RaftError};
 use crate::os::DirDisk;
 use crate::types::files::{LEADER_EPOCHS, QUORUM};
@@ -49,6 +51,36 @@ pub struct Verified {
     pub problems: Vec<Problem>,
 }
 
+impl Verified {
+    /// Checks and counts a part of a segment.
+    fn add(&mut self, file: &Path, piece: &Piece<'_>) {
+        match piece {
+            Piece::Preallocated { .. } => {}
+            Piece::Damage { position, bytes_len, why, at_end } => {
+                let after =
+                    if *at_end { "up to the end of the file" } else { "before the next batch" };
+                let what = format!("{bytes_len} bytes {after} are not a valid batch: {why}");
+                self.report(file, *position, what);
+            }
+            Piece::Batch(batch) => {
+                if let Err(error) = batch.records(|_, _, _| ControlFlow::Continue(())) {
+                    self.report(file, batch.position, error.to_string());
+                }
+                let header = batch.header();
+                self.batches_count += 1;
+                self.records_count += u64::try_from(header.records_count).unwrap_or(0);
+                self.bytes_len += header.total_len() as u64;
+                let first = self.offsets.map_or(header.base_offset, |(first, _)| first);
+                self.offsets = Some((first, header.last_offset()));
+            }
+        }
+    }
+
+    fn report(&mut self, file: &Path, position: u64, what: String) {
+        self.problems.push(Problem { file: file.to_owned(), position: Some(position), what });
+    }
+}
+
 /// The properties of a batch that the index checks need.
 struct BatchSummary {
     position: u64,
@@ -61,6 +93,9 @@ struct BatchSummary {
 /// Reads and verifies all files of a partition.
 pub fn verify(partition: &Partition) -> io::Result<Verified> {
     partition.check_complete()?;
+    if partition.needs_replay() {
+        return verify_with_journal(partition);
+    }
     let audited = partition.audit()?;
     let partition = &without_replaced(partition)?;
 
@@ -98,7 +133,37 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
     Ok(verified)
 }
 
-/// Verifies the checkpoints, the metadata log and `meta.properties` of a data directory. A file
+/// Verifies the batches alone, because recovery rebuilds the other files after a power loss.
+fn verify_with_journal(partition: &Partition) -> io::Result<Verified> {
+    let mut verified = Verified::default();
+    let mut outcome = Ok(());
+    partition.scan(|path, piece| match piece {
+        Ok(piece) => {
+            verified.add(path, piece);
+            ControlFlow::Continue(())
+        }
+        Err(error) => {
+            outcome = Err(error);
+            ControlFlow::Break(())
+        }
+    });
+    outcome.map(|()| verified)
+}
+
+/// Returns the damage in the journal, if the next start needs that to complete the segments.
+pub fn verify_journal(data: &Path) -> io::Result<Vec<Problem>> {
+    if DataDir::is_complete(data) {
+        return Ok(Vec::new());
+    }
+    let problem = |damage: DamageReport| Problem {
+        what: damage.to_string(),
+        file: damage.file,
+        position: None,
+    };
+    Ok(JournalContents::read(data)?.damage.into_iter().map(problem).collect())
+}
+
+/// Verifies the checkpoints, the journal, the metadata log and `meta.properties` of a data directory. A file
 /// from a newer klog version is an error instead of a `Problem`.
 pub fn verify_data_dir(data: &Path) -> Result<Vec<Problem>, DataDirError> {
     let problem = |error| match error {
@@ -109,9 +174,13 @@ pub fn verify_data_dir(data: &Path) -> Result<Vec<Problem>, DataDirError> {
             Err(error)
         }
     };
+    let unreadable = |source| DataDirError::Io { path: data.to_owned(), source };
+    let journal =
+        if data.is_dir() { verify_journal(data).map_err(unreadable)? } else { Vec::new() };
     audit_data_dir(data)
         .into_iter()
         .map(problem)
+        .chain(journal.into_iter().map(Ok))
         .chain(verify_metadata_log(data.join(QUORUM)))
         .collect()
 }
@@ -190,49 +259,20 @@ fn verify_segment(
 ) -> io::Result<Vec<BatchSummary>> {
     let mut batches: Vec<BatchSummary> = Vec::new();
     scan_before(&segment.path, next, |piece| {
-        let mut report = |position: u64, what: String| {
-            verified.problems.push(Problem {
-                file: segment.path.clone(),
-                position: Some(position),
-                what,
-            });
-        };
-        match piece {
-            Piece::Preallocated { .. } => {}
-            Piece::Damage { position, bytes_len, why, at_end } => {
-                let after =
-                    if *at_end { "up to the end of the file" } else { "before the next batch" };
-                report(
-                    *position,
-                    format!("{bytes_len} bytes {after} are not a valid batch: {why}"),
-                );
-            }
-            Piece::Batch(batch) => {
-                let header = batch.header();
-                transactions.observe(batch);
-                if next.is_some_and(|next| header.last_offset() >= next) {
-                    report(
-                        batch.position,
-                        format!("offset {} belongs in the next segment", header.last_offset()),
-                    );
-                }
-                if let Err(error) = batch.records(|_, _, _| ControlFlow::Continue(())) {
-                    report(batch.position, error.to_string());
-                }
-
-                batches.push(BatchSummary {
-                    position: batch.position,
-                    base: header.base_offset,
-                    last: header.last_offset(),
-                    time: header.max_timestamp,
-                });
-                verified.batches_count += 1;
-                verified.records_count += u64::try_from(header.records_count).unwrap_or(0);
-                verified.bytes_len += header.total_len() as u64;
-                let first = verified.offsets.map_or(header.base_offset, |(first, _)| first);
-                verified.offsets = Some((first, header.last_offset()));
-            }
+        verified.add(&segment.path, piece);
+        let Piece::Batch(batch) = piece else { return };
+        let header = batch.header();
+        transactions.observe(batch);
+        if next.is_some_and(|next| header.last_offset() >= next) {
+            let what = format!("offset {} belongs in the next segment", header.last_offset());
+            verified.report(&segment.path, batch.position, what);
         }
+        batches.push(BatchSummary {
+            position: batch.position,
+            base: header.base_offset,
+            last: header.last_offset(),
+            time: header.max_timestamp,
+        });
     })?;
     Ok(batches)
 }

@@ -22,6 +22,7 @@ mod shutdown;
 mod span;
 #[cfg(test)]
 pub(crate) mod tests;
+mod topic_id;
 mod validate;
 
 use std::path::Path;
@@ -48,7 +49,8 @@ pub(crate) use integrity::refetch::{PeerRead, RepairSource};
 pub(crate) use integrity::repair::RepairError;
 pub(crate) use integrity::scrub::ScrubJob;
 pub(crate) use journal::{
-    CheckpointReason, Journal, JournalError, JournalFrame, SyncPlan, SyncPoint,
+    CheckpointReason, Journal, JournalContents, JournalError, JournalFrame, SyncPlan, SyncPoint,
+    Tail,
 };
 pub use maintenance::flush::{FlushJob, FlushResult};
 pub use maintenance::housekeeping::Housekeeping;

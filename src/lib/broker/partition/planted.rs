@@ -79,10 +79,11 @@ pub(super) fn before_fetch(driver: &mut Driver<impl Observer>, params: &ReadPara
             id: by,
             broker_epoch,
             log_start: start,
+            synced_end,
             phase: ReadPhase::First { at },
         }) = params.by
         && let Some(end) = Offset::new(params.from).min(driver.log().map(|log| log.end()))
     {
-        driver.step(at, Event::Fetched { by, broker_epoch, start, end });
+        driver.step(at, Event::Fetched { by, broker_epoch, start, end, synced_end });
     }
 }

@@ -76,6 +76,8 @@ pub struct FetchingFollower {
     pub broker_epoch: Option<BrokerEpoch>,
     /// The follower's log start offset, if the request has one.
     pub log_start: Option<Offset>,
+    /// The end of the follower's synced records, if that is before the fetch offset.
+    pub synced_end: Option<Offset>,
     /// Whether this is the request's first read.
     pub phase: ReadPhase,
 }
@@ -244,7 +246,8 @@ impl<O: Observer> Driver<O> {
         from: Offset,
         log_offsets: Range<Offset>,
     ) {
-        let FetchingFollower { id: by, broker_epoch, log_start, phase } = follower;
+        let FetchingFollower { id: by, broker_epoch, log_start: start, synced_end, phase } =
+            follower;
         let ReadPhase::First { at } = phase else { return };
         if from < log_offsets.start {
             return;
@@ -252,7 +255,7 @@ impl<O: Observer> Driver<O> {
         #[cfg(test)]
         let from =
             super::planted::follower_progress(from, self.replica.high_watermark(), log_offsets.end);
-        self.step(at, Event::Fetched { by, broker_epoch, start: log_start, end: from });
+        self.step(at, Event::Fetched { by, broker_epoch, start, end: from, synced_end });
         if self.replica.is_waiting_to_join(by) {
             self.observer.mark_changed_for_followers();
         }

@@ -13,6 +13,12 @@ impl<O: Observer> Driver<O> {
         self.log.as_ref().is_some_and(|log| !self.is_synced_to(log.end()))
     }
 
+    /// Returns the first offset that waits for a sync. The log knows of a flush before the replica.
+    pub(crate) fn unsynced_from(&self) -> Option<Offset> {
+        let log = self.log.as_ref()?;
+        log.synced_limit().filter(|synced| *synced < log.end())
+    }
+
     /// Returns whether no record below `end` waits for a sync.
     #[inline]
     pub fn is_synced_to(&self, end: Offset) -> bool {

@@ -20,6 +20,7 @@
 //! |---|---|
 //! | 2 | Version ranges, `Verdict::authorizer`, the outcome `TLS_REQUIRED` |
 //! | 3 | The listener rejects late markers and forwarded requests from a connection that the dialer has replaced |
+//! | 4 | A follower fetches past its synced records, and reports their end apart |
 
 use std::fmt;
 use std::io;
@@ -40,7 +41,7 @@ use crate::types::{BrokerId, Uuid, WallMs, limits};
 
 const MAGIC: &str = "klog";
 /// The protocol versions that this build supports.
-const VERSIONS: RangeInclusive<i16> = 1..=3;
+const VERSIONS: RangeInclusive<i16> = 1..=4;
 const NONCE_LEN: usize = 32;
 const ACCEPTED: i8 = 0;
 /// The rejection code for a connection that lacks TLS. It is numbered after the codes of
@@ -525,7 +526,7 @@ mod tests {
             (1, 0, ACCEPTED),
             (1, 9, ACCEPTED),
             (2, 9, ACCEPTED),
-            (4, 9, HandshakeError::Version.code()),
+            (5, 9, HandshakeError::Version.code()),
         ] {
             let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(2, 7, "s"));
             let dialing = async {
@@ -561,7 +562,7 @@ mod tests {
     #[tokio::test]
     async fn a_dialer_uses_the_highest_common_version() {
         for (version_min, version_max, expected) in
-            [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(3)), (4, 9, None)]
+            [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(4)), (5, 9, None)]
         {
             let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(1, 7, "s"));
             let accepting = async {

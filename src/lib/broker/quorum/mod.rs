@@ -3,7 +3,8 @@
 //!
 //! Entries are opaque bytes. The caller passes messages and clock ticks to a [`Quorum`], and
 //! carries out the [`Output`]s that it returns. [`Quorum::drain`] syncs votes, entries and
-//! truncations to disk *before* it returns the messages that depend on them.
+//! truncations to disk *before* it returns the messages that depend on them. A leader's own
+//! entries are the exception: it sends them while it syncs them.
 
 mod history;
 mod layout;

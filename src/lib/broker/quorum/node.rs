@@ -567,10 +567,23 @@ impl<D: Disk> Quorum<D> {
     ///
     /// After an error, the quorum never emits anything again.
     pub fn drain(&mut self, out: &mut Vec<Output>) -> Result<(), RaftError> {
+        let mut early = Vec::new();
+        self.drain_with(out, &mut |sends| early.extend(sends))?;
+        out.splice(..0, early);
+        Ok(())
+    }
+
+    /// Like [`Quorum::drain`]. A leader first gives its new entries to `send_early`, so that its
+    /// followers sync them while it does.
+    pub(crate) fn drain_with(
+        &mut self,
+        out: &mut Vec<Output>,
+        send_early: &mut dyn FnMut(Vec<Output>),
+    ) -> Result<(), RaftError> {
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
-        self.process_ready()?;
+        self.process_ready(send_early)?;
         out.append(&mut self.out);
         Ok(())
     }
@@ -727,19 +740,19 @@ impl<D: Disk> Quorum<D> {
         let log = &self.node.raft.raft_log;
         let is_unpersisted = self.node.raft.state != StateRole::Leader
             && (!log.unstable_entries().is_empty() || log.unstable_snapshot().is_some());
-        if is_unpersisted && let Err(error) = self.process_ready() {
+        if is_unpersisted && let Err(error) = self.process_ready(&mut drop) {
             self.failed = Some(error);
         }
         self.wal.check().is_ok()
     }
 
     /// Processes all of the crate's pending work. A sole voter elects itself here.
-    fn process_ready(&mut self) -> Result<(), RaftError> {
+    fn process_ready(&mut self, send_early: &mut dyn FnMut(Vec<Output>)) -> Result<(), RaftError> {
         self.wal.check()?;
         let mut campaigned = false;
         loop {
             while self.node.has_ready() {
-                self.process_one_ready()?;
+                self.process_one_ready(send_early)?;
             }
             let raft = &self.node.raft;
             let alone = raft.state == StateRole::Follower
@@ -766,7 +779,10 @@ impl<D: Disk> Quorum<D> {
 
     /// Processes one `Ready` of the crate: persists it, then emits its messages, then its committed
     /// entries.
-    fn process_one_ready(&mut self) -> Result<(), RaftError> {
+    fn process_one_ready(
+        &mut self,
+        send_early: &mut dyn FnMut(Vec<Output>),
+    ) -> Result<(), RaftError> {
         let mut ready = self.node.ready();
         let must_sync = ready.must_sync();
         let entries = ready.take_entries();
@@ -777,6 +793,8 @@ impl<D: Disk> Quorum<D> {
         let caught_up =
             self.is_newcomer() && (self.caught_up || self.node.raft.state == StateRole::Leader);
 
+        // A leader that forgot its term could lead it again, with other entries.
+        let is_term_stored = self.node.store().stored().hard_state.term == self.node.raft.term;
         let store = self.node.mut_store();
         if caught_up {
             store.set_caught_up();
@@ -794,6 +812,11 @@ impl<D: Disk> Quorum<D> {
         if snapshot.is_some() || caught_up {
             self.wal.replace(self.node.store().stored())?;
         } else if must_sync {
+            // Only a leader has these messages. It reads no response before its own sync ends.
+            if is_term_stored && self.is_ready_leader() && self.out.is_empty() {
+                self.emit_messages(ready.take_messages());
+                send_early(std::mem::take(&mut self.out));
+            }
             // The commit index may have advanced in an earlier step that needed no write. It shows
             // which entries a leader must have.
             let stored = self.node.store().stored();

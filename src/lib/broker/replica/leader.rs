@@ -7,7 +7,7 @@ use super::{Effect, Replica, ReplicaError};
 /// A follower's progress in the current leader epoch (Kafka's `Replica.ReplicaState`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct FollowerState {
-    /// The follower's log end offset, or `None` before its first fetch.
+    /// The end of the follower's synced records, or `None` before its first fetch.
     pub(super) end: Option<Offset>,
     /// The follower's log start offset.
     pub(super) start: Option<Offset>,
@@ -17,24 +17,41 @@ pub(super) struct FollowerState {
     pub(super) caught_up_at: Option<Tick>,
     /// The time of its last fetch, and the leader's log end offset at that time.
     last_fetch: Option<(Tick, Offset)>,
+    /// When it had fetched the whole log, and the offset that it must sync to have been caught up then.
+    unsynced: Option<(Tick, Offset)>,
     /// When its process was found to be dead.
     pub(super) dead_since: Option<Tick>,
+}
+
+/// The offsets in a follower's fetch. See [`Event::Fetched`](super::Event::Fetched).
+#[derive(Clone, Copy)]
+pub(super) struct FollowerOffsets {
+    pub start: Option<Offset>,
+    pub end: Offset,
+    pub synced_end: Option<Offset>,
 }
 
 impl FollowerState {
     /// Records a fetch (Kafka's `Replica.updateFetchStateOrThrow`).
     ///
     /// Under steady load a follower never reaches the current log end. If it reaches the end that
-    /// the leader had at its previous fetch, it counts as caught up at the time of that fetch.
-    fn record_fetch(&mut self, now: Tick, end: Offset, leader_end: Offset) {
-        let caught_up_at = match self.last_fetch {
+    /// the leader had at its previous fetch, it counts as caught up at the time of that fetch,
+    /// once it has synced those records.
+    fn record_fetch(&mut self, now: Tick, synced_end: Offset, end: Offset, leader_end: Offset) {
+        let fetched_at = match self.last_fetch {
             _ if end >= leader_end => Some(now),
             Some((at, leader_end_then)) if end >= leader_end_then => Some(at),
             Some(_) | None => None,
         };
         self.dead_since = None;
-        self.caught_up_at = self.caught_up_at.max(caught_up_at);
-        self.end = Some(end);
+        let earlier = self.unsynced.take_if(|(_, awaited)| synced_end >= *awaited);
+        self.caught_up_at = self.caught_up_at.max(earlier.map(|(at, _)| at));
+        if synced_end == end {
+            self.caught_up_at = self.caught_up_at.max(fetched_at);
+        } else {
+            self.unsynced = self.unsynced.or(fetched_at.map(|at| (at, end)));
+        }
+        self.end = Some(synced_end);
         let furthest = self.last_fetch.map_or(leader_end, |(_, then)| then.max(leader_end));
         self.last_fetch = Some((now, furthest));
     }
@@ -222,7 +239,7 @@ impl Replica {
         now: Tick,
         by: BrokerId,
         broker_epoch: Option<BrokerEpoch>,
-        (start, end): (Option<Offset>, Offset),
+        FollowerOffsets { start, end, synced_end }: FollowerOffsets,
         out: &mut Vec<Effect>,
     ) {
         // A follower whose log is longer than the leader's has diverged, so its fetch offset proves
@@ -234,8 +251,13 @@ impl Replica {
 
         let leader_end = self.log_end;
         let Some(follower) = self.followers.get_mut(&by) else { return };
-        let has_progressed = follower.end != Some(end);
-        follower.record_fetch(now, end, leader_end);
+        // The report of a sync takes another connection, and can overtake the fetch before it.
+        let known =
+            follower.end.filter(|known| *known <= end && follower.broker_epoch == broker_epoch);
+        let synced_end =
+            synced_end.map_or(end, |synced| synced.max(known.unwrap_or(synced)).min(end));
+        let has_progressed = follower.end != Some(synced_end);
+        follower.record_fetch(now, synced_end, end, leader_end);
         follower.broker_epoch = broker_epoch;
         let may_stay = self.removal_deadline(by).is_none_or(|at| now < at);
         if may_stay {
@@ -260,7 +282,6 @@ impl Replica {
     /// are about to join, as in Kafka's `maybeIncrementLeaderHW`. Returns `None` until each of them
     /// has fetched.
     pub(super) fn lowest_log_end(&self, now: Tick) -> Option<Offset> {
-        // A follower fetches only from the end of its synced records.
         let mut lowest_log_end = self.synced_end.unwrap_or(self.log_end).min(self.log_end);
         for (id, follower) in &self.followers {
             let joins = || {

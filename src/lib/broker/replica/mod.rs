@@ -22,7 +22,7 @@ use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Tick, default_min
 pub use follower::{FollowerAction, FollowerFetch, FollowerLog, LeaderResponse};
 pub use isr::IsrResponse;
 use isr::Proposal;
-use leader::FollowerState;
+use leader::{FollowerOffsets, FollowerState};
 use pending_acks::PendingAcks;
 pub use pending_acks::Ticket;
 
@@ -127,6 +127,8 @@ pub enum Event {
         start: Option<Offset>,
         /// The fetch offset, which is its log end offset.
         end: Offset,
+        /// The end of its synced records, if it has later ones. Only those before count as progress.
+        synced_end: Option<Offset>,
     },
     /// The request that `Effect::ProposeIsr` started has completed.
     IsrResponse {
@@ -522,8 +524,9 @@ impl Replica {
                 self.synced_end = end;
                 self.advance_high_watermark(now, out);
             }
-            Event::Fetched { by, broker_epoch, start, end } => {
-                self.handle_follower_fetch(now, by, broker_epoch, (start, end), out)
+            Event::Fetched { by, broker_epoch, start, end, synced_end } => {
+                let offsets = FollowerOffsets { start, end, synced_end };
+                self.handle_follower_fetch(now, by, broker_epoch, offsets, out)
             }
             Event::IsrResponse { leader_epoch, partition_epoch, response } => {
                 if (leader_epoch, partition_epoch)

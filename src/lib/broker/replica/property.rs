@@ -318,6 +318,7 @@ impl World {
                 broker_epoch: Some(registration),
                 start: None,
                 end: request.from,
+                synced_end: None,
             },
         );
         let most = self.random.usize(1..4);

@@ -11,7 +11,7 @@
 //!     omitted fields are unchanged; `leader=-` is no leader
 //! rules [min=] [lag=] [unclean=1]
 //! append END · synced END|- · died N · cut START END · learn HW START
-//! fetch BY END [epoch=] [start=]
+//! fetch BY END [epoch=] [start=] [synced=]
 //!     `epoch=-` omits the broker epoch
 //! answer accepted isr=N,… pe=P | refused | superseded | unanswered [epoch= at=P]
 //! await T UPTO [for=MS] · wait MS
@@ -198,6 +198,7 @@ impl Harness {
                     broker_epoch: broker_epoch.map(registration),
                     start: args.maybe("start").map(offset),
                     end: offset(args.at(2)),
+                    synced_end: args.maybe("synced").map(offset),
                 };
                 self.step(event, output);
             }

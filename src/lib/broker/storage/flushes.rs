@@ -50,11 +50,11 @@ pub struct FlushHandle(Job<bool>);
 impl Flushes {
     /// Creates a queue with its own threads.
     pub fn new(supervisor: Supervisor) -> Flushes {
-        Flushes {
-            supervisor,
-            threads: BlockingPool::new(FLUSHES_AT_ONCE_MAX),
-            running: Arc::default(),
-        }
+        Flushes::with_threads(supervisor, FLUSHES_AT_ONCE_MAX)
+    }
+
+    pub(crate) fn with_threads(supervisor: Supervisor, threads_max: usize) -> Flushes {
+        Flushes { supervisor, threads: BlockingPool::new(threads_max), running: Arc::default() }
     }
 
     /// Starts flushing a partition's records below `end`.

@@ -51,7 +51,7 @@ pub use crate::broker::partition::{
     WriteError, Written,
 };
 pub(crate) use activity::{Activity, PartitionSet, ReplicaOffsets};
-pub(crate) use sync::ReadBarrier;
+pub(crate) use sync::{ReadBarrier, SyncWait};
 pub(crate) use sync_queue::SyncQueue;
 
 /// One partition replica on this broker.

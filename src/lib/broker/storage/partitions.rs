@@ -342,7 +342,7 @@ impl Partitions {
         let loan = self.shared.dir.reserve().lend();
         self.shared.dir.mark_opening();
         self.shared.dir.drop_outdated_manifests()?;
-        Journal::recover(&self.shared.dir)?;
+        self.recover_journal(wanted.clock.wall())?;
         let mut checkpointed = self.shared.checkpoints.read(&self.shared.notices)?;
         let mut scan = self.scan_directories(wanted, &checkpointed, removed)?;
         self.shared.checkpoints.remove_absent(&mut checkpointed, &scan)?;
@@ -852,7 +852,6 @@ impl Partitions {
         // A recovery point asserts that everything below it is durable, so the sync must come
         // first.
         self.shared.dir.sync()?;
-        self.remove_journal()?;
         self.shared.checkpoints.write_last(&offsets)?;
 
         // Logs that were skipped after an unclean shutdown still need recovery.
@@ -860,6 +859,7 @@ impl Partitions {
             || !self.has_unopened(Cause::SkippedAtStartup)
         {
             self.shared.dir.mark_clean()?;
+            self.remove_journal()?;
         }
         Ok(())
     }

@@ -168,6 +168,13 @@ pub(crate) fn find_in_records(
     is_dead: impl Fn(BrokerId) -> bool,
 ) -> Vec<Incident> {
     let is_active = |image: &ClusterImage, id| image.broker(id).is_some_and(Broker::is_active);
+    // Registering again also fences a broker, and removes it from ISRs after a power loss. That is
+    // routine, for example after a restart of the whole cluster.
+    let has_registered = |id| {
+        before.broker(id).map(|broker| broker.epoch) != now.broker(id).map(|broker| broker.epoch)
+    };
+    // Several records may change one partition.
+    let mut states = BTreeMap::new();
     let mut fenced = BTreeSet::new();
     let mut unclean = BTreeSet::new();
     let mut lagging = BTreeMap::<_, BTreeSet<_>>::new();
@@ -178,12 +185,15 @@ pub(crate) fn find_in_records(
             }
             Record::Partition { topic, index, partition } => {
                 let Some(topic) = before.topic_by_id(*topic) else { continue };
-                let Some(old) = topic.partition(*index) else { continue };
+                let changed = states.insert((topic.id, *index), partition);
+                let Some(old) = changed.or(topic.partition(*index)) else { continue };
                 let tp = || TopicPartition { topic: topic.name.clone(), partition: *index };
                 let is_recovery = old.last_known_leader().is_some_and(|id| is_active(now, id));
+                // A partition is still marked as recovering if its leader changes soon afterwards.
+                let was_eligible = |id| old.isr.contains(&id) || old.elr.contains(&id);
                 if partition.recovering
                     && !is_recovery
-                    && partition.leader.is_some_and(|id| old.leader != Some(id))
+                    && partition.leader.is_some_and(|id| !was_eligible(id))
                 {
                     unclean.insert(tp());
                 }
@@ -191,7 +201,7 @@ pub(crate) fn find_in_records(
                     .isr
                     .iter()
                     .filter(|id| !partition.isr.contains(id) && partition.replicas.contains(id));
-                for id in left.filter(|id| is_active(now, **id)) {
+                for id in left.filter(|id| is_active(now, **id) && !has_registered(**id)) {
                     lagging.entry(*id).or_default().insert(tp());
                 }
             }
@@ -199,11 +209,7 @@ pub(crate) fn find_in_records(
         }
     }
 
-    // Registering again also fences a broker. That is routine, for example after a restart of the
-    // whole cluster.
-    fenced.retain(|id| {
-        before.broker(*id).map(|broker| broker.epoch) == now.broker(*id).map(|broker| broker.epoch)
-    });
+    fenced.retain(|id| !has_registered(*id));
     let mut incidents =
         Vec::from_iter(fenced.into_iter().map(|id| Incident::Fenced { id, is_dead: is_dead(id) }));
     if let Some(first) = unclean.pop_first() {

@@ -33,6 +33,8 @@ pub enum PlantedBug {
     JournalRetiredEarly,
     /// The journal ignores a failed sync.
     FailedSyncIgnored,
+    /// A follower that fetches during its sync reports its fetch offset as synced.
+    FetchedReportedAsSynced,
 }
 
 thread_local! {

@@ -285,3 +285,18 @@ fn cold_file_has_no_window() {
     assert!(!appender.has_window());
     assert_eq!(appender.file().bytes_len().expect("a length"), 3);
 }
+
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), ignore = "needs Linux's own calls")]
+fn file_that_is_synced_often_gets_no_zeros() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut appender = appender(&dir);
+    let mut needs_job = |mib_between_syncs: usize| {
+        appender.note_sync();
+        (0..mib_between_syncs * 128).any(|_| {
+            appender.append(&[&[7; 8 << 10]]).expect("appends");
+            appender.prefault_job().is_some()
+        })
+    };
+    assert_eq!([4, 4, 12].map(&mut needs_job), [false, false, true]);
+}

@@ -29,7 +29,8 @@ use nix::sys::socket::{
     sockopt,
 };
 use nix::sys::statfs::{
-    BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC, fstatfs,
+    BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, F2FS_SUPER_MAGIC, FsType, OVERLAYFS_SUPER_MAGIC,
+    TMPFS_MAGIC, fstatfs,
 };
 use nix::sys::utsname::uname;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -41,6 +42,7 @@ use rustix::process::{
     pidfd_open, pidfd_send_signal, set_parent_process_death_signal, set_ptracer,
 };
 
+use super::sync_each::sync_each;
 use super::{DirEvent, FileLength, lower_limit};
 use crate::os::durable::is_unsupported;
 
@@ -165,12 +167,22 @@ fn sync_range(file: &File, from: u64, bytes_len: u64, how: c_uint) -> io::Result
 
 /// Makes the files in the directory `path` durable. Linux syncs the whole file system, which is
 /// faster than syncing thousands of files.
+///
+/// On FUSE and some shared file systems, `syncfs` succeeds without reaching the disk behind them.
 pub fn sync_all(path: &Path) -> io::Result<()> {
-    match nix::unistd::syncfs(File::open(path)?).map_err(io::Error::from) {
-        Err(error) if is_unsupported(&error) => nix::unistd::sync(),
-        synced => synced?,
+    let dir = File::open(path)?;
+    if !fstatfs(&dir).is_ok_and(|stat| honours_syncfs(stat.filesystem_type())) {
+        return sync_each(path);
     }
-    Ok(())
+    match nix::unistd::syncfs(dir).map_err(io::Error::from) {
+        Err(error) if is_unsupported(&error) => sync_each(path),
+        synced => synced,
+    }
+}
+
+fn honours_syncfs(kind: FsType) -> bool {
+    [EXT4_SUPER_MAGIC, XFS, F2FS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC, TMPFS_MAGIC].contains(&kind)
+        || COPIES_ON_WRITE.contains(&kind)
 }
 
 /// Sends up to `bytes_len` bytes of a file without copying them, and returns how many. Fails if the
@@ -409,6 +421,12 @@ mod tests {
         for (kind, inodes_max, want) in table {
             assert_eq!(copies_on_write(kind, inodes_max), want, "{kind:?} {inodes_max}");
         }
+    }
+
+    #[test]
+    fn fuse_and_9p_are_synced_file_by_file() {
+        let kinds = [EXT4_SUPER_MAGIC, FsType(0x6573_5546), FsType(0x0102_1997)];
+        assert_eq!(kinds.map(honours_syncfs), [true, false, false]);
     }
 
     #[test]

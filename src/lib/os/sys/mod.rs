@@ -20,6 +20,7 @@ mod native;
 #[path = "macos.rs"]
 #[allow(missing_docs)] // linux.rs has them
 mod native;
+mod sync_each;
 mod uptime;
 #[cfg(not(any(target_os = "linux", target_os = "macos")))]
 compile_error!("klog supports only Linux and macOS");

@@ -2,13 +2,12 @@
 //! make the caller take its fallback.
 #![allow(unsafe_code)]
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd as _, BorrowedFd, OwnedFd, RawFd};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::ptr::null_mut;
@@ -22,8 +21,8 @@ use rustix::io::{Errno, FdFlags, fcntl_setfd, retry_on_intr};
 use rustix::net::{SocketType, bind, getsockname};
 use rustix::process::{Pid, Resource, Signal, getppid};
 
+pub use super::sync_each::sync_each as sync_all;
 use super::{BACKLOG_MAX, DirEvent, FileLength, lower_limit, memory_use};
-use crate::os::durable::{is_unsupported, sync_dir};
 
 pub const HAS_PARENT_DEATH_SIGNAL: bool = false;
 pub const MORE_FOLLOWS: MsgFlags = MsgFlags::empty();
@@ -68,50 +67,6 @@ pub fn start_write_back(_: &File, _: u64, _: u64) -> io::Result<()> {
 }
 
 pub fn wait_for_write_back(_: &File, _: u64, _: u64) -> io::Result<()> {
-    Ok(())
-}
-
-/// Makes the files in the directory `path` durable, including those behind its own symlinks.
-///
-/// `sync` may return before the data is written, so this syncs each file. The drive's cache is
-/// flushed only once per file system.
-pub fn sync_all(path: &Path) -> io::Result<()> {
-    sync_entries(path, |path| fs::metadata(path))?;
-    sync_dir(path)
-}
-
-fn sync_entries(dir: &Path, metadata_of: fn(&Path) -> io::Result<fs::Metadata>) -> io::Result<()> {
-    let device = fs::metadata(dir)?.dev();
-    let sync = |path: &Path| {
-        let metadata = metadata_of(path)?;
-        if metadata.is_dir() {
-            sync_entries(path, |path| fs::symlink_metadata(path))?;
-        } else if !metadata.is_file() || path.ends_with(".lock") {
-            // Closing a lock file would release this process's POSIX lock on it.
-            return Ok(());
-        }
-        let file = File::open(path)?;
-        let synced = if metadata.dev() == device {
-            nix::unistd::fsync(&file).map_err(io::Error::from)
-        } else {
-            file.sync_all()
-        };
-        synced.or_else(|error| {
-            if metadata.is_dir() && is_unsupported(&error) { Ok(()) } else { Err(error) }
-        })
-    };
-
-    for entry in fs::read_dir(dir)? {
-        match sync(&entry?.path()) {
-            // The entry was deleted concurrently, or belongs to another user, as `lost+found` does.
-            Err(error)
-                if matches!(
-                    error.kind(),
-                    io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied
-                ) => {}
-            synced => synced?,
-        }
-    }
     Ok(())
 }
 
@@ -312,7 +267,6 @@ impl DirWatcher {
 mod tests {
     use std::io::Read as _;
     use std::net::{TcpListener, TcpStream};
-    use std::os::unix::fs::symlink;
 
     use super::*;
 
@@ -338,20 +292,5 @@ mod tests {
         listen_again(&listener, "127.0.0.1:0".parse().unwrap()).unwrap();
         assert_eq!(listener.accept().unwrap_err().kind(), io::ErrorKind::WouldBlock);
         TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    }
-
-    #[test]
-    fn sync_skips_named_pipes_and_survives_link_cycles() {
-        let dir = tempfile::tempdir().unwrap();
-        let partition = dir.path().join("t-0");
-        fs::create_dir(&partition).unwrap();
-        fs::write(partition.join("0.log"), "records").unwrap();
-        nix::unistd::mkfifo(&partition.join("pipe"), nix::sys::stat::Mode::S_IRWXU).unwrap();
-        symlink(dir.path(), partition.join("up")).unwrap();
-        symlink("absent", dir.path().join("dangling")).unwrap();
-        sync_all(dir.path()).unwrap();
-        // Links at the top are followed, so an error behind one is reported.
-        symlink("cycle", dir.path().join("cycle")).unwrap();
-        assert_eq!(sync_all(dir.path()).unwrap_err().raw_os_error(), Some(libc::ELOOP));
     }
 }

@@ -111,6 +111,14 @@ pub(crate) const REPAIR_REPLICA_ID: i32 = -2;
 /// batches.
 pub(crate) const VERIFIED_READ: i64 = -2;
 
+impl RequestPartition {
+    /// Returns the end of a klog follower's synced records, if that is before the fetch offset. It
+    /// travels in a field that Kafka uses only for its metadata quorum.
+    pub(crate) fn synced_end(&self) -> Option<Offset> {
+        Offset::new(self.high_watermark).filter(|end| end.get() < self.fetch_offset)
+    }
+}
+
 impl FetchRequest {
     /// A read for repair, for versions 11 to 14.
     pub(crate) fn for_repair(tp: &TopicPartition, topic_id: Uuid, from: Offset) -> FetchRequest {

@@ -97,6 +97,7 @@ fn reader_of(cx: &Context, request: &FetchRequest, at: Tick) -> Reader {
             id,
             broker_epoch: BrokerEpoch::new(request.replica_state.replica_epoch),
             log_start: None,
+            synced_end: None,
             phase: ReadPhase::First { at },
         }),
         (Some(id), _) => Reader::Claims(id),
@@ -681,14 +682,17 @@ impl Fetch {
 
     fn read_params(&self, requested: &RequestPartition, bytes_before: usize) -> ReadParams {
         let left = self.bytes_max.saturating_sub(bytes_before);
+        // A follower asks for no bytes if it only reports a sync.
+        let is_report = self.bytes_max == 0 && matches!(self.reader, Reader::Replica(_));
         ReadParams {
             from: requested.fetch_offset,
             bytes_max: left.min(usize::try_from(requested.partition_max_bytes).unwrap_or(0)),
-            first_batch_always: bytes_before == 0 && !self.is_over_quota,
+            first_batch_always: bytes_before == 0 && !self.is_over_quota && !is_report,
             isolation: self.isolation,
             by: match self.reader {
                 Reader::Replica(follower) => Reader::Replica(FetchingFollower {
                     log_start: Offset::new(requested.log_start_offset),
+                    synced_end: requested.synced_end(),
                     ..follower
                 }),
                 other @ (Reader::Consumer | Reader::Claims(_)) => other,

@@ -188,7 +188,7 @@ impl Driver {
         let mut out = Vec::new();
         loop {
             let bytes_before = self.quorum.log_grown_bytes();
-            self.quorum.drain(&mut out)?;
+            self.quorum.drain_with(&mut out, &mut |sends| send(&self.peers, sends))?;
             if self.quorum.log_grown_bytes() != bytes_before {
                 host::disk::wait_for_append().await;
             }
@@ -343,13 +343,13 @@ impl Driver {
     }
 
     fn dispatch_outputs(&mut self, out: &mut Vec<Output>, memory: &mut LoopState) {
-        let mut messages: BTreeMap<BrokerId, Vec<Bytes>> = BTreeMap::new();
+        let mut sends = Vec::new();
         for output in out.drain(..) {
             // Sending to the applier fails only if it has stopped, and then nothing needs to be
             // applied.
             let _ = match output {
-                Output::Send { to, message } => {
-                    messages.entry(to).or_default().push(message.encode());
+                Output::Send { .. } => {
+                    sends.push(output);
                     Ok(())
                 }
                 Output::Restore { index, state } => {
@@ -374,10 +374,7 @@ impl Driver {
         if is_log_long && memory.has_new_entries && !memory.snapshot_requested {
             let _ = self.request_snapshot(memory);
         }
-        for (to, messages) in messages {
-            // A message that cannot be sent now is dropped. Raft retransmits.
-            let _ = self.peers.post(to, 0, &RaftRequest { messages });
-        }
+        send(&self.peers, sends);
     }
 
     /// Logs and publishes a leader change. A win also names the previous leader.
@@ -417,5 +414,19 @@ impl Driver {
         state.snapshot_requested = true;
         state.has_new_entries = false;
         self.applier.send(ApplierCommand::Snapshot)
+    }
+}
+
+/// Sends the messages among the outputs, in one request for each peer.
+fn send(peers: &Peers, outputs: Vec<Output>) {
+    let mut messages: BTreeMap<BrokerId, Vec<Bytes>> = BTreeMap::new();
+    for output in outputs {
+        if let Output::Send { to, message } = output {
+            messages.entry(to).or_default().push(message.encode());
+        }
+    }
+    for (to, messages) in messages {
+        // A message that cannot be sent now is dropped. Raft retransmits.
+        let _ = peers.post(to, 0, &RaftRequest { messages });
     }
 }

@@ -653,7 +653,15 @@ impl Lifecycle {
         };
         // Shutdown proceeds in any case. Leadership that was not handed over fails over when the
         // process exits.
-        let _ = tokio::time::timeout(HANDOVER_TIMEOUT, leaving).await;
+        let voters = self.quorum.roles.members().voters;
+        let mut reach = self.peers.watch_reachability();
+        // As when the whole cluster stops. Nobody can take over then.
+        let majority_gone =
+            reach.wait_for(|reach| 2 * voters.difference(&reach.dead).count() <= voters.len());
+        host::select! {
+            _ = tokio::time::timeout(HANDOVER_TIMEOUT, leaving) => (),
+            () = async { drop(majority_gone.await) } => (),
+        }
     }
 }
 

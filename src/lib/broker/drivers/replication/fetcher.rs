@@ -4,6 +4,10 @@
 //! One fetch at a time is delayed at the leader. A partition that is new, or whose backoff has
 //! ended, does not wait for it. It is fetched at once over a second connection, which makes the
 //! leader release the delayed fetch, so that the next one includes the partition.
+//!
+//! On a slow disk, the fetches go on during a sync, so that the next sync covers all that has
+//! arrived. Each fetch then says where the synced records end, and a report over the second
+//! connection says so as soon as a sync is done.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -14,7 +18,6 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 
 use crate::broker::log::{AppendError, Log};
 use crate::broker::partition::LeaderCompaction;
-use crate::broker::peer::PeerConnectionClass;
 use crate::broker::runtime::SHARE_THREAD_AFTER;
 use crate::broker::storage::partition::{
     FetcherAction, LeaderFetchResult, Partition, ReplicaFetchError,
@@ -34,9 +37,8 @@ use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, T
 
 use super::Replicator;
 use super::session::{FetchLimits, FollowerSession, Key, PartitionFetch};
+use super::syncs::Syncs;
 
-/// A Fetch version that carries the follower's broker epoch.
-const FETCH_VERSION: i16 = 17;
 const LIST_OFFSETS_VERSION: i16 = 9;
 /// The timeout of a fetch that the leader does not delay.
 const IMMEDIATE_FETCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,6 +55,9 @@ const REPEATED_PARTITIONS_MAX: usize = 256;
 const NEW_EPOCHS_TIME_MAX: Duration = Duration::from_millis(100);
 /// How much longer than two commits of the journal a partition's sync may hold up the others.
 const SLOW_SYNC_AFTER: Duration = Duration::from_millis(5);
+/// A faster commit of the journal is awaited, because a report would cost more CPU than it saves
+/// time.
+const OVERLAPPED_COMMIT_MIN: Duration = Duration::from_micros(500);
 
 /// A partition that this fetcher replicates.
 struct Followed {
@@ -83,6 +88,7 @@ pub(super) struct Fetcher {
     /// The partitions whose entry in `fetchable` may differ from what the leader's session has.
     changed: BTreeSet<Key>,
     session: FollowerSession,
+    syncs: Syncs,
 }
 
 impl Fetcher {
@@ -100,6 +106,7 @@ impl Fetcher {
             fetchable: BTreeMap::new(),
             changed: BTreeSet::new(),
             session: FollowerSession::default(),
+            syncs: Syncs::default(),
         }
     }
 
@@ -108,12 +115,14 @@ impl Fetcher {
         let mut retries: u32 = 0;
         loop {
             self.refresh();
+            let synced = self.syncs.take_ended();
+            self.changed.extend(synced);
             self.flush().await;
             if self.fetchable.is_empty() {
                 // The leader evicts the abandoned session eventually.
                 self.session.restart();
                 self.changed.clear();
-                self.wait(self.next_backoff_end()).await;
+                wait(&self.inbox, &self.replicator, self.next_backoff_end()).await;
                 continue;
             }
             if self.fetch().await {
@@ -131,7 +140,7 @@ impl Fetcher {
             retries = retries.saturating_add(1);
             let until = self.replicator.clock.tick().plus(delay);
             self.session.restart();
-            self.wait(Some(until)).await;
+            wait(&self.inbox, &self.replicator, Some(until)).await;
         }
     }
 
@@ -155,17 +164,6 @@ impl Fetcher {
 
     fn next_backoff_end(&self) -> Option<Tick> {
         self.backoffs.values().copied().min()
-    }
-
-    /// Waits for a change in the inbox, or until `until`.
-    async fn wait(&self, until: Option<Tick>) {
-        match until {
-            None => self.inbox.wake.notified().await,
-            Some(until) => {
-                let timeout = Duration::from_millis(until.ms_since(self.replicator.clock.tick()));
-                let _ = tokio::time::timeout(timeout, self.inbox.wake.notified()).await;
-            }
-        }
     }
 
     /// Processes the inbox and ends expired backoffs. Returns the partitions that have become
@@ -227,7 +225,10 @@ impl Fetcher {
         match followed.partition.next_fetch().filter(|(fetch, _)| fetch.leader == self.leader) {
             Some((position, log_start)) => {
                 let compaction = followed.partition.compaction_report();
-                self.fetchable.insert(key, PartitionFetch { position, log_start, compaction });
+                let mut fetch =
+                    PartitionFetch { position, log_start, synced_end: None, compaction };
+                fetch.update_synced_end(&followed.partition);
+                self.fetchable.insert(key, fetch);
             }
             None => {
                 self.fetchable.remove(&key);
@@ -248,30 +249,42 @@ impl Fetcher {
         }
     }
 
-    /// Waits for the syncs and flushes that the fetched records need. Call it before each fetch,
-    /// because the fetch offset acknowledges all earlier records.
+    /// Waits for the syncs and flushes that the fetched records need, or watches the syncs. Call it
+    /// before each fetch.
     ///
     /// A partition that takes much longer than a commit of the journal is left out until it is
     /// done, so that it does not delay the others. One that fails backs off.
     async fn flush(&mut self) {
         let now = self.replicator.clock.wall();
+        let commit_time = self.replicator.partitions.sync_queue().last_commit_time();
+        let may_overlap = self.may_overlap(commit_time);
         let mut started = Vec::new();
-        for key in self.changed.iter().filter(|key| self.fetchable.contains_key(key)) {
-            let Some(Followed { partition, .. }) = self.followed.get(key) else { continue };
+        for key in &self.changed {
+            let (Some(Followed { partition, .. }), Some(fetch)) =
+                (self.followed.get(key), self.fetchable.get_mut(key))
+            else {
+                continue;
+            };
+            // First, so that a sync which ends in between is still watched.
+            let sync = partition.synced();
+            fetch.update_synced_end(partition);
             let due = partition.with_log(|log| log.flush_due(now).then(|| log.end())).flatten();
             let flush = due.map(|end| self.replicator.flushes.begin(partition, end, now));
             // A flush covers all that a sync would.
             if let Some(flush) = flush {
                 started.push((*key, flush.succeeds().boxed()));
-            } else if let Some(sync) = partition.synced() {
-                started.push((*key, sync.succeeds().boxed()));
+            } else if let Some(sync) = sync {
+                if may_overlap && partition.with_log(Log::may_append_unsynced) == Some(true) {
+                    self.syncs.watch(*key, sync);
+                } else {
+                    started.push((*key, sync.succeeds().boxed()));
+                }
             }
         }
         if started.is_empty() {
             return;
         }
 
-        let commit_time = self.replicator.partitions.sync_queue().last_commit_time();
         let deadline = tokio::time::Instant::now() + 2 * commit_time + SLOW_SYNC_AFTER;
         for (key, mut durable) in started {
             // Without other partitions there is nothing to fetch meanwhile.
@@ -281,11 +294,62 @@ impl Fetcher {
                 tokio::time::timeout_at(deadline, &mut durable).await
             };
             match ended {
-                Ok(true) => (),
+                Ok(true) => drop(self.update_synced_end(key)),
                 Ok(false) => self.back_off(key),
                 Err(_) => self.pause_until(key, durable),
             }
         }
+    }
+
+    /// Returns whether to fetch during syncs.
+    fn may_overlap(&self, commit_time: Duration) -> bool {
+        // A simulated sync takes no time, and both ways must be tested.
+        let is_slow = if host::is_simulated() {
+            host::random::fraction() < 0.8
+        } else {
+            commit_time >= OVERLAPPED_COMMIT_MIN
+        };
+        is_slow && self.replicator.peers.takes_synced_end(self.leader)
+    }
+
+    /// Updates a partition's next fetch after a sync, and returns it.
+    fn update_synced_end(&mut self, key: Key) -> Option<PartitionFetch> {
+        let fetch = self.fetchable.get_mut(&key)?;
+        fetch.update_synced_end(&self.followed.get(&key)?.partition);
+        Some(*fetch)
+    }
+
+    /// Tells the leader of syncs that have ended while a fetch is delayed. If that fails, the next
+    /// fetch does it.
+    fn report_syncs(&mut self, synced: Vec<Key>) {
+        let mut reported = BTreeMap::new();
+        for key in synced {
+            self.changed.insert(key);
+            if self.fetchable.contains_key(&key) {
+                self.refresh_partition(key);
+            }
+            let Some(followed) = self.followed.get(&key) else { continue };
+            // A log whose sync has failed would end each wait at once.
+            if followed.partition.with_log(Log::is_poisoned) != Some(false) {
+                continue;
+            }
+            if let Some(sync) = followed.partition.synced() {
+                self.syncs.watch(key, sync);
+            }
+            reported.extend(self.update_synced_end(key).map(|fetch| (key, fetch)));
+        }
+        // A wait of zero would release the delayed fetch.
+        let limits = FetchLimits { bytes_min: 0, bytes_max: 0, ..self.limits(1) };
+        let request = self.session.sessionless_request(&reported, &limits);
+        let replicator = Arc::clone(&self.replicator);
+        let leader = self.leader;
+        let report = async move {
+            let sending = replicator.peers.fetch(leader, &request);
+            let _ = tokio::time::timeout(IMMEDIATE_FETCH_TIMEOUT, sending).await;
+        };
+        self.syncs.set_report(
+            self.replicator.partitions.faults().supervisor().spawn("a report of syncs", report),
+        );
     }
 
     /// Leaves a partition out of the fetches until its sync has ended.
@@ -307,13 +371,9 @@ impl Fetcher {
         let request = self.session.start_request(&self.fetchable, &self.changed, &limits);
         self.changed.clear();
         let replicator = Arc::clone(&self.replicator);
+        let inbox = Arc::clone(&self.inbox);
         let leader = self.leader;
-        let mut delayed = pin!(replicator.peers.call(
-            leader,
-            PeerConnectionClass::Fetch,
-            FETCH_VERSION,
-            &request
-        ));
+        let mut delayed = pin!(replicator.peers.fetch(leader, &request));
         // `fresh` has the partitions that the delayed fetch lacks. That fetch may reach the leader
         // after the request that should release it, so the release is repeated until it returns.
         let mut fresh = BTreeSet::new();
@@ -322,7 +382,8 @@ impl Fetcher {
             let until = [self.next_backoff_end(), repeat_at].into_iter().flatten().min();
             host::select! {
                 response = &mut delayed => break response,
-                () = self.wait(until) => {
+                synced = self.syncs.next_report() => self.report_syncs(synced),
+                () = wait(&inbox, &replicator, until) => {
                     let refreshed = self.refresh();
                     fresh.extend(refreshed);
                     // An ISR change leaves the fetch as it is. A separate one would only delay
@@ -365,7 +426,11 @@ impl Fetcher {
         if PlantedBug::ExtraFetchAfterIsrChange.is_planted() {
             return self.fetchable.contains_key(key);
         }
-        self.fetchable.get(key).is_some_and(|fetch| self.session.sent(key) != Some(fetch))
+        // A sync has its own report.
+        let apart_from_sync =
+            |fetch: &PartitionFetch| PartitionFetch { synced_end: None, ..*fetch };
+        let sent = self.session.sent(key).map(apart_from_sync);
+        self.fetchable.get(key).is_some_and(|fetch| sent != Some(apart_from_sync(fetch)))
     }
 
     /// Fetches new partitions outside the session, without a delay and with a small byte limit.
@@ -382,7 +447,7 @@ impl Fetcher {
             &FetchLimits { bytes_max: limits.bytes_max.min(limits.partition_bytes_max), ..limits },
         );
         // An error can be ignored here, because the delayed fetch fails too.
-        let calling = self.replicator.peers.call_replica(self.leader, FETCH_VERSION, &request);
+        let calling = self.replicator.peers.fetch(self.leader, &request);
         let Ok(called) = tokio::time::timeout(IMMEDIATE_FETCH_TIMEOUT, calling).await else {
             return false;
         };
@@ -575,6 +640,27 @@ impl Fetcher {
         }
         let [start, end] = found;
         Some((start?, end?))
+    }
+}
+
+impl PartitionFetch {
+    fn update_synced_end(&mut self, partition: &Partition) {
+        self.synced_end = partition.unsynced_from().filter(|end| *end < self.position.from);
+        #[cfg(test)]
+        if PlantedBug::FetchedReportedAsSynced.is_planted() {
+            self.synced_end = None;
+        }
+    }
+}
+
+/// Waits for a change in the inbox, or until `until`.
+async fn wait(inbox: &FetcherInbox, replicator: &Replicator, until: Option<Tick>) {
+    match until {
+        None => inbox.wake.notified().await,
+        Some(until) => {
+            let timeout = Duration::from_millis(until.ms_since(replicator.clock.tick()));
+            let _ = tokio::time::timeout(timeout, inbox.wake.notified()).await;
+        }
     }
 }
 

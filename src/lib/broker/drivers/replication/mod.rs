@@ -8,6 +8,7 @@ mod offline;
 mod repair;
 mod scrubber;
 mod session;
+mod syncs;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

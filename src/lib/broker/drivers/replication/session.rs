@@ -22,6 +22,8 @@ pub(super) type Key = (TopicId, PartitionIndex);
 pub(super) struct PartitionFetch {
     pub(super) position: FollowerFetch,
     pub(super) log_start: Offset,
+    /// The end of the synced records, if that is before the fetch offset.
+    pub(super) synced_end: Option<Offset>,
     pub(super) compaction: CompactionReport,
 }
 
@@ -172,7 +174,7 @@ fn topics<'a>(
             log_start_offset: params.log_start.get(),
             partition_max_bytes: limits.partition_bytes_max,
             replica_directory_id: params.compaction.encode(),
-            ..RequestPartition::default()
+            high_watermark: params.synced_end.map_or(i64::MAX, Offset::get),
         };
         match topics.last_mut().filter(|last| last.topic_id == *topic_id) {
             Some(last) => last.partitions.push(partition),
@@ -221,6 +223,7 @@ mod tests {
                     PartitionFetch {
                         position: position(*from),
                         log_start: Offset::ZERO,
+                        synced_end: None,
                         compaction: CompactionReport::default(),
                     },
                 )

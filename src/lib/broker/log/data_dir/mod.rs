@@ -15,11 +15,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
 use crate::broker::log::error::check_version;
-use crate::broker::log::integrity::manifest::{MANIFEST, StoredManifest};
-use crate::broker::log::{Removal, Shutdown, partition_of};
+use crate::broker::log::integrity::manifest::MANIFEST;
+use crate::broker::log::{JournalContents, Removal, Shutdown, partition_of, topic_id};
 use crate::os::{
-    LockFile, ReadMap, Reserve, boot_id, even_if_full, make_private, mount_id, read_optional,
-    replace_file, sync_all, sync_dir, write_file,
+    LockFile, ReadMap, Reserve, boot_id, even_if_full, make_private, mount_id, replace_file,
+    sync_all, sync_dir, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
 use crate::types::{BrokerId, Offset, OrderBy as _, TopicId, TopicPartition, Uuid};
@@ -126,9 +126,11 @@ pub(in crate::broker::log) fn last_shutdown(path: &Path) -> Shutdown {
     };
     let same_boot =
         || fs::read_to_string(path.join(BOOT)).is_ok_and(|stored| is_current(stored.trim()));
+    // Not every loss of the page cache changes the fingerprint. Recovery reports a read error.
+    let has_kept_cache = || JournalContents::read(path).map_or(true, |it| it.is_in_segments());
     if path.join(CLEAN).exists() {
         Shutdown::Clean
-    } else if same_boot() {
+    } else if same_boot() && has_kept_cache() {
         Shutdown::ProcessDied
     } else {
         Shutdown::PowerLost
@@ -291,18 +293,8 @@ impl DataDir {
     /// Running out of file descriptors is an error. With `None`, a new topic would adopt the
     /// directory of a deleted one with the same name.
     pub fn topic_id(&self, tp: &TopicPartition) -> Result<Option<TopicId>, DataDirError> {
-        // The manifest comes first because it has a checksum.
-        let dir = self.partition(tp);
-        if let Some(manifest) =
-            StoredManifest::read(&dir).map_err(io_at(&dir.join(MANIFEST)))?.valid()
-        {
-            return Ok(Some(manifest.topic_id));
-        }
-        let path = dir.join(files::PARTITION_METADATA);
-        let metadata = read_optional(&path).map_err(io_at(&path))?.unwrap_or_default();
-        Ok(String::from_utf8_lossy(&metadata)
-            .lines()
-            .find_map(|line| TopicId::parse(line.strip_prefix("topic_id: ")?.trim())))
+        topic_id::read(&self.partition(tp))
+            .map_err(|(path, source)| DataDirError::Io { path, source })
     }
 
     /// Lists the partition directories. A directory such as `photos-3` that has neither a topic id
@@ -403,10 +395,8 @@ impl DataDir {
         Ok(())
     }
 
-    /// Syncs all logs and writes the clean shutdown marker. Call it last, after all logs are
-    /// closed.
+    /// Writes the clean shutdown marker. Call it last, after all logs are closed and synced.
     pub fn mark_clean(&self) -> Result<(), DataDirError> {
-        self.sync()?;
         let path = self.path.join(CLEAN);
         replace_file(&path, br#"{"version":0,"brokerEpoch":-1}"#).map_err(io_at(&path))
     }
@@ -565,7 +555,7 @@ mod tests {
         let parent = tempfile::tempdir().expect("a directory");
         let dir = DataDir::open(&parent.path().join("data")).expect("opens");
         fs::rename(dir.path(), parent.path().join("away")).expect("renames");
-        assert!(dir.mark_clean().is_err());
+        assert!(dir.sync().is_err());
         assert!(dir.is_failing());
     }
 

@@ -31,11 +31,10 @@ use crate::broker::log::segment::{FileKind, Segment};
 use crate::broker::log::{Log, LogError};
 use crate::os::{LogFile, disk_space, remove_tree, sync_dir};
 use crate::protocol::records::BatchView;
+use crate::types::files::QUARANTINE;
 use crate::types::{Offset, OrderBy as _, WallMs};
 
-/// The directory that keeps damaged files for the operator.
-pub(crate) const QUARANTINE: &str = "quarantine";
-/// How many files it keeps. The oldest are deleted first.
+/// How many damaged files a partition keeps. The oldest are deleted first.
 const QUARANTINED_MAX: usize = 4;
 
 /// Why a segment was not repaired. The log is unchanged.

@@ -6,7 +6,7 @@
 //! | Entry | kind (1), length of the topic name (1), topic name, partition (4), offset (8) |
 //! | Rest of a batches entry | end offset (8), topic id (16), length of the batches (4), batches |
 //!
-//! Files are reused, so a frame with another number than the file's first ends the file. Numbers
+//! Files are reused, so a frame with another number than the file's first is outdated. Numbers
 //! start at a random value, which keeps the bytes of an old record from passing as a frame.
 
 use std::io;
@@ -20,6 +20,8 @@ pub(super) const HEADER_LEN: usize = 17;
 const VERSION: u8 = 0;
 const BATCHES: u8 = 0;
 const TRUNCATION: u8 = 1;
+/// No run uses this many file numbers.
+const FILES_MAX: u64 = 1 << 28;
 
 /// The entries that one sync of the journal makes durable.
 #[derive(Debug)]
@@ -110,39 +112,97 @@ impl JournalFrame {
     }
 }
 
-/// Returns the file number in a frame's header, without verifying it.
-pub(super) fn file_number(header: &[u8]) -> Option<u64> {
-    header.get(HEADER_LEN - 8..)?.try_get_u64().ok()
+/// The intact frames of a file.
+#[derive(Default)]
+pub(super) struct Frames<'a> {
+    pub file_number: Option<u64>,
+    /// The entries of adjacent frames. Damage separates these groups.
+    pub groups: Vec<Vec<Entry<'a>>>,
+    /// The position of the first damaged frame.
+    pub damaged_at: Option<usize>,
 }
 
-/// Returns the entries of a file, up to the first frame that is incomplete or outdated.
-pub(super) fn read_entries(file: &[u8]) -> io::Result<Vec<Entry<'_>>> {
+/// Reads a file of the run that began with the file number `first_number`, if that is known.
+///
+/// A frame is written only after the one before is synced. So an invalid frame is damaged if an
+/// intact one follows it, and otherwise it was never acknowledged.
+pub(super) fn read_frames(file: &[u8], first_number: Option<u64>) -> io::Result<Frames<'_>> {
+    let Some(number) = number_of_file(file, first_number) else { return Ok(Frames::default()) };
+    let mut frames = Frames { file_number: Some(number), groups: Vec::new(), damaged_at: None };
     let mut entries = Vec::new();
-    let mut rest = file;
-    while file_number(rest) == file_number(file)
-        && let Some((version, mut encoded)) = take_frame(&mut rest)
-    {
+    let mut position = 0;
+    while let Some((at, frame)) = find_frame(file, position, |found| found == number) {
+        if at > position {
+            frames.damaged_at.get_or_insert(position);
+            frames.groups.push(std::mem::take(&mut entries));
+        }
+        position = at + HEADER_LEN + frame.entries.len();
         let unknown = || io::Error::other("the journal was written by a later version of klog");
-        if version != VERSION {
+        if frame.version != VERSION {
             return Err(unknown());
         }
+        let mut encoded = frame.entries;
         while !encoded.is_empty() {
             entries.push(take_entry(&mut encoded).ok_or_else(unknown)?);
         }
     }
-    Ok(entries)
+    frames.groups.push(entries);
+    Ok(frames)
 }
 
-/// Returns the version and the entries of the first frame, if its checksum is right.
-fn take_frame<'a>(bytes: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
-    let checksum = bytes.try_get_u32().ok()?;
-    let checked = *bytes;
-    let entries_len = bytes.try_get_u32().ok()? as usize;
-    let version = bytes.try_get_u8().ok()?;
-    bytes.try_get_u64().ok()?;
-    let entries = bytes.split_off(..entries_len)?;
-    let checked = &checked[..checked.len() - bytes.len()];
-    (crc_fast::crc32_iscsi(checked) == checksum).then_some((version, entries))
+/// Returns the number of the file's current frames, even if that of the first is damaged.
+fn number_of_file(file: &[u8], first_number: Option<u64>) -> Option<u64> {
+    let stated = stated_number(file)?;
+    let is_retired = stated == 0 && take_entry(&mut &file[HEADER_LEN..]).is_some();
+    if is_retired {
+        return None;
+    }
+    let is_of_run =
+        |number: u64| first_number.is_some_and(|first| number.wrapping_sub(first) < FILES_MAX);
+    let (at, _) = find_frame(file, 0, |number| number == stated || is_of_run(number))?;
+    let found = stated_number(&file[at..])?;
+    // The first write to a reused file was torn, and outdated frames follow it.
+    let is_outdated = found < stated && is_of_run(stated) && Frame::parse(file, found).is_none();
+    (!is_outdated).then_some(found)
+}
+
+/// Returns the first intact frame at or after `from` that has a wanted number, and its position.
+fn find_frame(
+    file: &[u8],
+    from: usize,
+    is_wanted: impl Fn(u64) -> bool,
+) -> Option<(usize, Frame<'_>)> {
+    (from..file.len()).find_map(|at| {
+        let number =
+            stated_number(&file[at..]).filter(|number| *number != 0 && is_wanted(*number))?;
+        Some((at, Frame::parse(&file[at..], number)?))
+    })
+}
+
+/// Returns the file number in a frame's header, without verifying it.
+#[inline]
+fn stated_number(frame: &[u8]) -> Option<u64> {
+    frame.get(HEADER_LEN - 8..)?.first_chunk().copied().map(u64::from_be_bytes)
+}
+
+struct Frame<'a> {
+    version: u8,
+    entries: &'a [u8],
+}
+
+impl<'a> Frame<'a> {
+    /// Returns the first frame, if its checksum is right with this file number.
+    fn parse(mut bytes: &'a [u8], file_number: u64) -> Option<Frame<'a>> {
+        let checksum = bytes.try_get_u32().ok()?;
+        let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        digest.update(bytes.get(..5)?);
+        let entries_len = bytes.try_get_u32().ok()? as usize;
+        let version = bytes.try_get_u8().ok()?;
+        let entries = bytes.get(8..)?.get(..entries_len)?;
+        digest.update(&file_number.to_be_bytes());
+        digest.update(entries);
+        (digest.finalize() == u64::from(checksum)).then_some(Frame { version, entries })
+    }
 }
 
 fn take_entry<'a>(bytes: &mut &'a [u8]) -> Option<Entry<'a>> {

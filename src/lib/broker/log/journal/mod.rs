@@ -1,13 +1,14 @@
 //! The journal: one sequential file that makes the small appends of all partitions durable with one
 //! sync. Segments are left to the page cache, and are read as usual.
 //!
-//! The journal has at most two files. Once the active one is full, it is closed. A *checkpoint*
+//! The journal has two files. Once the active one is full, it is closed. A *checkpoint*
 //! then flushes the partitions that it has entries for, and retires it. While both are full,
 //! commits fail and the partitions flush their own segments.
 //!
 //! Recovery only extends a log at its end, so trims, retention and compaction need no entry. A
 //! truncation needs one, which is durable before the log changes.
 
+mod contents;
 mod frame;
 mod recovery;
 mod sync;
@@ -22,10 +23,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::os::{LogFile, disk_space, is_disk_full, is_out_of_files, sync_dir};
-use crate::types::files::JOURNALS;
+use crate::os::{LogFile, disk_space, is_disk_full, is_out_of_files, replace_file, sync_dir};
+use crate::types::files::{JOURNAL_MARKER, JOURNALS};
 use crate::types::{Offset, TopicPartition};
 
+pub(crate) use contents::{JournalContents, Tail};
 pub(crate) use frame::JournalFrame;
 pub(super) use sync::SyncState;
 pub(crate) use sync::{SyncPlan, SyncPoint};
@@ -59,6 +61,8 @@ struct Files {
     /// A file without valid frames, whose blocks are reused.
     retired: Option<JournalFile>,
     last_number: u64,
+    /// Whether both files and [`JOURNAL_MARKER`] are durable.
+    are_created: bool,
     is_shut_down: bool,
 }
 
@@ -101,7 +105,7 @@ impl From<io::Error> for JournalError {
 pub(crate) enum CheckpointReason {
     /// A file is full, so it will be needed again soon.
     Full,
-    /// Time has passed. The files are removed, and with them the copies of deleted records.
+    /// Time has passed. The files are emptied, which removes the copies of deleted records.
     Periodic,
 }
 
@@ -194,25 +198,22 @@ impl Journal {
             return Ok(());
         }
 
-        remove(&self.dir, closed.name)?;
-        let removed = files.closed.take();
-        // Closing the file frees its blocks, which can be slow.
+        // Freeing the blocks can be slow. The file is not reused while it is closed.
+        let path = self.dir.join(closed.name);
         drop(files);
-        drop(removed);
+        let file = LogFile::open(&path)?;
+        file.set_bytes_len(0)?;
+        file.sync()?;
+        lock(&self.files).closed = None;
         Ok(())
     }
 
-    /// Removes the files for good. All logs must be closed and synced.
+    /// Removes the files for good. The directory must be marked as clean, so that the next start
+    /// ignores those that a power loss brings back.
     pub(crate) fn shut_down(&self) -> io::Result<()> {
         let mut files = lock(&self.files);
-        files.is_shut_down = true;
-        // The older file goes first, because the newer one may withdraw its records.
-        for file in
-            [files.retired.take(), files.closed.take(), files.active.take()].iter().flatten()
-        {
-            remove(&self.dir, file.name)?;
-        }
-        Ok(())
+        *files = Files { is_shut_down: true, ..Files::default() };
+        [JOURNAL_MARKER].iter().chain(&JOURNALS).try_for_each(|name| remove(&self.dir, name))
     }
 
     /// Appends a frame and syncs it. `reserved` bytes of the file stay free.
@@ -260,8 +261,15 @@ impl Journal {
         let [first, second] = JOURNALS;
         let is_first_used = files.closed.as_ref().is_some_and(|closed| closed.name == first);
         let name = if is_first_used { second } else { first };
-        let file = LogFile::open(&self.dir.join(name))?;
-        sync_dir(&self.dir)?;
+        let path = self.dir.join(name);
+        if !files.are_created || !path.exists() {
+            for name in JOURNALS {
+                LogFile::open(&self.dir.join(name))?;
+            }
+            replace_file(&self.dir.join(JOURNAL_MARKER), number.to_string().as_bytes())?;
+            files.are_created = true;
+        }
+        let file = LogFile::open(&path)?;
         let partitions = BTreeSet::new();
         Ok(JournalFile { name, file, number, end: 0, allocated: 0, partitions, has_failed: false })
     }
@@ -312,11 +320,11 @@ impl JournalFile {
     }
 }
 
-/// Durably removes a file of the journal, if it exists.
+/// Removes a file, if it exists.
 fn remove(dir: &Path, name: &str) -> io::Result<()> {
     match std::fs::remove_file(dir.join(name)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        Ok(()) | Err(_) => sync_dir(dir),
+        Ok(()) | Err(_) => Ok(()),
     }
 }
 

@@ -30,6 +30,17 @@ pub(crate) struct SyncPoint {
     truncations_count: u64,
 }
 
+impl SyncPoint {
+    /// Returns the number of bytes up to a later point, unless they need a flush.
+    fn journaled_len(self, to: SyncPoint) -> Option<u32> {
+        if (self.active_base, self.truncations_count) != (to.active_base, to.truncations_count) {
+            return None;
+        }
+        let bytes_len = u32::try_from(to.active_len - self.active_len).ok()?;
+        (bytes_len <= JOURNALED_BYTES_MAX).then_some(bytes_len)
+    }
+}
+
 /// How a log's unsynced records become durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SyncPlan {
@@ -80,6 +91,13 @@ impl Log {
         }
     }
 
+    /// Returns whether a follower may fetch more before its next sync. It must not get far ahead
+    /// of a slow disk, and the flush of a segment would block the appends to it.
+    pub(crate) fn may_append_unsynced(&self) -> bool {
+        let to = self.sync_point();
+        !self.is_poisoned() && self.sync.point.is_some_and(|from| from.journaled_len(to).is_some())
+    }
+
     /// Plans the sync of the unsynced records. Returns `None` if there are none.
     ///
     /// The journal only continues the active segment. After a roll or a truncation, a flush makes
@@ -89,12 +107,9 @@ impl Log {
             return None;
         }
         let to = self.sync_point();
-        let from = self.sync.point.filter(|from| {
-            (from.active_base, from.truncations_count) == (to.active_base, to.truncations_count)
-        });
-        let Some(from) = from else { return Some(SyncPlan::Flush) };
-        let bytes_len = u32::try_from(to.active_len - from.active_len).unwrap_or(u32::MAX);
-        if bytes_len > JOURNALED_BYTES_MAX || self.flush_due(now) {
+        let Some(from) = self.sync.point else { return Some(SyncPlan::Flush) };
+        let Some(bytes_len) = from.journaled_len(to) else { return Some(SyncPlan::Flush) };
+        if self.flush_due(now) {
             return Some(SyncPlan::Flush);
         }
 

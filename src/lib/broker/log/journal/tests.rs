@@ -7,7 +7,7 @@ use super::*;
 use crate::broker::log::tests::{
     CLEAN, NOW, POWER, batch, config, epoch, offset, open, read_all, stamped,
 };
-use crate::broker::log::{DataDir, EndTxn, Log, RecoveryParams, ValidBatch};
+use crate::broker::log::{DataDir, EndTxn, Log, RecoveryParams, Shutdown, ValidBatch};
 use crate::protocol::records::{Attributes, ProducerStamp};
 use crate::types::files::{JOURNALED, PARTITION_METADATA};
 
@@ -66,11 +66,19 @@ impl Node {
         drop(log);
         let segment = dir.path().join("t-0/00000000000000000000.log");
         LogFile::open(&segment).and_then(|file| file.set_bytes_len(kept_len)).expect("cuts");
-        Journal::recover(&DataDir::open(dir.path()).expect("opens")).expect("recovers");
+        recover(dir.path());
         assert!(JOURNALS.iter().all(|name| !dir.path().join(name).exists()));
         let log = open(dir.path(), &config(&[]), params);
         Node { dir, journal, log }
     }
+}
+
+/// Returns the reported damage.
+fn recover(dir: &Path) -> Vec<String> {
+    let mut damage = Vec::new();
+    let data = DataDir::open(dir).expect("opens");
+    Journal::recover(&data, NOW, |found| damage.push(found.cause.clone())).expect("recovers");
+    damage
 }
 
 #[test]
@@ -169,7 +177,7 @@ fn deleted_partition_is_not_revived() {
     let mut node = Node::new(1 << 20);
     node.put(b"a", 0);
     node.log.delete().expect("deletes");
-    Journal::recover(&DataDir::open(node.dir.path()).expect("opens")).expect("recovers");
+    recover(node.dir.path());
     assert!(!node.dir.path().join("t-0").exists());
 }
 
@@ -206,7 +214,7 @@ fn lost_topic_id_and_aborted_transactions_are_recovered() {
     fs::write(node.dir.path().join("t-0").join(PARTITION_METADATA), "").expect("writes");
 
     let data = DataDir::open(node.dir.path()).expect("opens");
-    Journal::recover(&data).expect("recovers");
+    Journal::recover(&data, NOW, |_| ()).expect("recovers");
     assert_eq!(data.topic_id(&tp).expect("reads"), Some(topic_id));
     let mut log = open(node.dir.path(), &config(&[]), POWER);
     assert_eq!((aborted.len(), log.aborted(offset(0), offset(2)).expect("reads")), (1, aborted));
@@ -243,22 +251,85 @@ fn periodic_checkpoint_removes_the_copies_of_records() {
     assert_eq!(node.journal.begin_checkpoint(CheckpointReason::Full), None);
     node.journal.begin_checkpoint(CheckpointReason::Periodic).expect("a file is active");
     node.journal.retire(CheckpointReason::Periodic).expect("retires");
-    assert!(JOURNALS.iter().all(|name| !node.dir.path().join(name).exists()));
+    assert_eq!(
+        JOURNALS.map(|name| fs::read(node.dir.path().join(name)).expect("reads").len()),
+        [0; 2]
+    );
     assert_eq!(node.journal.begin_checkpoint(CheckpointReason::Periodic), None);
 }
 
+/// Returns a journal file with three frames of one length, that length, and the file's number.
+fn three_frames(node: &mut Node) -> (Vec<u8>, usize, u64) {
+    for value in [b"a", b"b", b"c"] {
+        assert!(node.put(value, 0));
+    }
+    let files = lock(&node.journal.files);
+    let JournalFile { name, end, number, .. } = *files.active.as_ref().expect("is open");
+    let whole = fs::read(node.dir.path().join(name)).expect("reads");
+    (whole[..end as usize].to_vec(), end as usize / 3, number)
+}
+
 #[test]
-fn torn_frame_ends_the_journal() {
+fn invalid_frame_is_damage_only_before_an_intact_one() {
+    let (whole, frame_len, number) = three_frames(&mut Node::new(1 << 20));
+    let read = |bytes: &[u8]| {
+        let frames = frame::read_frames(bytes, Some(number)).expect("reads");
+        (frames.groups.iter().map(Vec::len).sum::<usize>(), frames.damaged_at)
+    };
+    assert_eq!(read(&whole), (3, None));
+    for at in 0..whole.len() {
+        let damaged_at = Some(at - at % frame_len).filter(|at| *at < 2 * frame_len);
+        for bit in 0..8 {
+            let mut damaged = whole.clone();
+            damaged[at] ^= 1 << bit;
+            assert_eq!(read(&damaged), (2, damaged_at), "{at}");
+        }
+        assert_eq!(read(&whole[..at]), (at / frame_len, None));
+    }
+
+    let with_start = |start: &[u8]| read(&[start, &whole[start.len()..]].concat());
+    assert_eq!(with_start(&[0; 64]), (2, Some(0)));
+    assert_eq!(with_start(&[0; frame::HEADER_LEN]), (0, None), "retired");
+    let mut torn = JournalFrame::new();
+    torn.add_truncation(Node::new(0).log.tp(), offset(1));
+    assert_eq!(with_start(&torn.seal(number + 2)[..20]), (0, None), "reused");
+}
+
+#[test]
+fn intact_frames_around_damage_continue_a_log() {
+    for (kept_count, recovered_count) in [(0, 1), (1, 1), (2, 3)] {
+        let mut node = Node::new(1 << 20);
+        let (mut bytes, frame_len, _) = three_frames(&mut node);
+        bytes[frame_len + 40] ^= 1;
+        fs::write(node.dir.path().join(JOURNALS[0]), &bytes).expect("writes");
+        let written = node.records();
+        let kept_len = node.log.size_bytes() / 3 * kept_count;
+        let node = node.cut_power(kept_len, POWER);
+        assert_eq!(node.records(), written[..recovered_count]);
+        let kept = format!("quarantine/{}-{}.damaged", NOW.0, JOURNALS[0]);
+        assert_eq!(fs::read(node.dir.path().join(kept)).expect("is kept"), bytes);
+    }
+}
+
+#[test]
+fn missing_file_is_reported_once() {
     let mut node = Node::new(1 << 20);
     node.put(b"a", 0);
-    let first_len = lock(&node.journal.files).active.as_ref().expect("is open").end as usize;
-    node.put(b"b", 0);
-    let whole = fs::read(node.dir.path().join(JOURNALS[0])).expect("reads");
-    let count = |bytes: &[u8]| frame::read_entries(bytes).expect("reads").len();
-    assert_eq!(count(&whole), 2);
-    for at in 0..2 * first_len {
-        let mut damaged = whole[..2 * first_len].to_vec();
-        damaged[at] ^= 0x10;
-        assert_eq!((count(&damaged), count(&whole[..at])), (at / first_len, at / first_len));
-    }
+    fs::remove_file(node.dir.path().join(JOURNALS[0])).expect("removes");
+    let cause = "the file is missing, so acknowledged records may be lost";
+    assert_eq!([recover(node.dir.path()), recover(node.dir.path())], [vec![cause], vec![]]);
+}
+
+#[test]
+fn segment_that_lacks_journaled_bytes_shows_a_lost_page_cache() {
+    let mut node = Node::new(1 << 20);
+    let start = |node: &Node| DataDir::open(node.dir.path()).expect("opens");
+    start(&node).begin().expect("begins");
+    three_frames(&mut node);
+    assert_eq!(start(&node).shutdown(), Shutdown::ProcessDied);
+    let segment = LogFile::open(&node.dir.path().join("t-0/00000000000000000000.log"));
+    segment.and_then(|file| file.write_at(80, &[0xff])).expect("writes");
+    assert_eq!(start(&node).shutdown(), Shutdown::PowerLost);
+    recover(node.dir.path());
+    assert_eq!(start(&node).shutdown(), Shutdown::PowerLost, "also without the journal");
 }

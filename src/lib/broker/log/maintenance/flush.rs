@@ -30,6 +30,13 @@ pub struct FlushJob {
     point: SyncPoint,
 }
 
+/// Something that a flush syncs.
+enum Target<'a> {
+    Log(Offset, &'a LogFile),
+    File(&'a Path),
+    Dir(&'a Path),
+}
+
 /// While these values are unchanged, a flush has to sync only the `.log` files. The active
 /// segment's offset and time indexes are not covered, because recovery rebuilds them after a power
 /// loss.
@@ -90,23 +97,31 @@ impl FlushJob {
     }
 
     fn sync(&self) -> io::Result<()> {
-        for (base, log) in &self.logs {
-            if self.scope == FlushScope::Closed {
+        let logs = self.logs.iter().map(|(base, log)| Target::Log(*base, log));
+        let files = self
+            .other_files
+            .iter()
+            .filter(|path| !matches!(path.try_exists(), Ok(false)))
+            .map(|it| Target::File(it));
+        let targets =
+            Vec::from_iter(logs.chain(files).chain(self.dirs.iter().map(|it| Target::Dir(it))));
+        match self.scope {
+            FlushScope::All => host::disk::together(&targets, |target| self.sync_one(target)),
+            FlushScope::Closed => targets.iter().try_for_each(|target| self.sync_one(target)),
+        }
+    }
+
+    fn sync_one(&self, target: &Target<'_>) -> io::Result<()> {
+        match *target {
+            Target::Log(base, log) if self.scope == FlushScope::Closed => {
                 // The sync below reports any error.
-                let _ = write_back_gently(&FileKind::Log.path(&self.dir, *base));
-                if log.is_deleted() {
-                    continue;
-                }
+                let _ = write_back_gently(&FileKind::Log.path(&self.dir, base));
+                if log.is_deleted() { Ok(()) } else { log.sync() }
             }
-            log.sync()?;
+            Target::Log(_, log) => log.sync(),
+            Target::File(path) => sync_file(path),
+            Target::Dir(path) => sync_dir(path),
         }
-        for path in &self.other_files {
-            sync_file(path)?;
-        }
-        for dir in &self.dirs {
-            sync_dir(dir)?;
-        }
-        Ok(())
     }
 }
 
@@ -260,6 +275,9 @@ impl Log {
                 self.release_files_if_scarce(from);
                 if to.scope == FlushScope::All {
                     self.last_flush = now;
+                    if let Some(appender) = &mut self.appender {
+                        appender.note_sync();
+                    }
                     self.synced_state = Some(to.flush_state);
                     self.set_synced(to.point);
                 }
@@ -287,7 +305,7 @@ impl Log {
     /// Frees preallocated space and writes the indexes and a producer snapshot, so that the log
     /// reopens without a scan.
     ///
-    /// It does not sync. [`DataDir::mark_clean`](crate::broker::log::DataDir::mark_clean) syncs all
+    /// It does not sync. [`DataDir::sync`](crate::broker::log::DataDir::sync) syncs all
     /// closed logs at once.
     pub fn close(mut self, now: WallMs) -> Result<(), LogError> {
         if self.is_poisoned() {

@@ -274,12 +274,16 @@ impl TestCluster {
         let state = self.nodes.get_mut(&node).expect("a node");
         let Some(quorum) = state.quorum.as_mut() else { return };
         let mut out = Vec::new();
-        if let Err(error) = quorum.drain(&mut out) {
+        let mut early = Vec::new();
+        if let Err(error) = quorum.drain_with(&mut out, &mut |sends| early.extend(sends)) {
             state.fatal_error = Some(error);
             state.quorum = None;
             state.is_active_leader = false;
+            // The followers get entries that the leader has lost.
+            early.into_iter().for_each(|output| self.handle_output(node, output));
             return;
         }
+        out.splice(..0, early);
         let status = quorum.status();
         if !status.progress.is_empty() {
             let first = *self.leaders.entry(status.term).or_insert(node);

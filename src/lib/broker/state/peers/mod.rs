@@ -34,6 +34,7 @@ use crate::broker::runtime::supervisor::spawn_isolated;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
 use crate::host::{self, Instant};
+use crate::protocol::api::k01_fetch::{FetchRequest, FetchResponse};
 use crate::protocol::api::k18_api_versions::ApiVersionsRequest;
 use crate::protocol::api::{ApiKey, Request};
 use crate::types::{BrokerId, Uuid, backoff};
@@ -44,6 +45,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const PERSISTENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A ping that takes longer is inconclusive.
 const PING_TIMEOUT: Duration = Duration::from_millis(50);
+/// A Fetch version that carries the follower's broker epoch.
+const FETCH_VERSION: i16 = 17;
+/// The versions of Fetch and of the inter-broker protocol that carry the follower's synced end.
+const SYNCED_END_FETCH_VERSION: i16 = 18;
+const SYNCED_END_PROTOCOL: i16 = 4;
 /// The ApiVersions version with an empty request body.
 const PING_VERSION: i16 = 0;
 
@@ -102,10 +108,21 @@ struct PeerState {
     refused_at: Option<Instant>,
     /// The incarnation id from the last handshake.
     incarnation: Uuid,
+    /// The protocol version from the last handshake.
+    protocol_version: i16,
     /// The incarnation id of the process that is registered under the peer's id.
     registered: Option<Uuid>,
     /// Notified when the peer connects to this node, which ends the reconnect backoff.
     called: Arc<Notify>,
+}
+
+/// See [`Peers::call_replica`].
+fn replica_link<R: Request>(to: BrokerId) -> LinkKey {
+    #[cfg(test)]
+    if PlantedBug::ExtraFetchAfterIsrChange.is_planted() {
+        return (to, PeerConnectionClass::Control, None);
+    }
+    (to, PeerConnectionClass::Control, Some(R::KEY))
 }
 
 /// One connection to a peer. The lock is held while connecting.
@@ -340,11 +357,35 @@ impl Peers {
         version: i16,
         request: &R,
     ) -> Result<R::Response, PeerError> {
-        #[cfg(test)]
-        if PlantedBug::ExtraFetchAfterIsrChange.is_planted() {
-            return self.call_on((to, PeerConnectionClass::Control, None), version, request).await;
+        self.call_on(replica_link::<R>(to), version, request).await
+    }
+
+    /// Sends a follower's fetch. One that the leader may delay has a connection of its own.
+    pub(crate) async fn fetch(
+        &self,
+        leader: BrokerId,
+        request: &FetchRequest,
+    ) -> Result<FetchResponse, PeerError> {
+        let key = if request.max_wait_ms > 0 && request.max_bytes > 0 {
+            (leader, PeerConnectionClass::Fetch, None)
+        } else {
+            replica_link::<FetchRequest>(leader)
+        };
+        let connection = self.connection(key).await?;
+        let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+        if partitions.all(|partition| partition.synced_end().is_none()) {
+            return connection.call(FETCH_VERSION, request).await;
         }
-        self.call_on((to, PeerConnectionClass::Control, Some(R::KEY)), version, request).await
+        // An older leader would take the fetch offset for synced.
+        if connection.protocol_version < SYNCED_END_PROTOCOL {
+            return Err(HandshakeError::Version.into());
+        }
+        connection.call(SYNCED_END_FETCH_VERSION, request).await
+    }
+
+    /// Returns whether a leader tells a follower's synced records from its fetched ones.
+    pub(crate) fn takes_synced_end(&self, leader: BrokerId) -> bool {
+        self.known().get(&leader).is_some_and(|it| it.protocol_version >= SYNCED_END_PROTOCOL)
     }
 
     async fn call_on<R: Request>(
@@ -435,6 +476,7 @@ impl Peers {
 
         if let Some(known) = self.known().get_mut(&to) {
             known.incarnation = info.incarnation;
+            known.protocol_version = info.version;
             if class == PeerConnectionClass::Raft {
                 known.resolved_address = resolved_address;
             }

@@ -79,6 +79,11 @@ impl Partition {
         wait_for_sync(&mut self.lock())
     }
 
+    /// Returns the end of the synced records, or `None` if no record waits for a sync.
+    pub(crate) fn unsynced_from(&self) -> Option<Offset> {
+        self.lock().unsynced_from()
+    }
+
     /// See [`Driver::plan_sync`]. Also returns how many requests wait for a commit.
     pub(crate) fn plan_sync(
         &self,

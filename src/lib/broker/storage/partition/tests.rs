@@ -125,6 +125,7 @@ async fn locking_during_an_unrelated_panic_keeps_the_partition_online() {
 fn catch_up(partition: &Partition) {
     let follower = BrokerId::new(2).expect("valid id");
     let by = Reader::Replica(FetchingFollower {
+        synced_end: None,
         id: follower,
         broker_epoch: None,
         log_start: None,

@@ -349,15 +349,16 @@ impl Checkpoints {
     ) -> Result<(), DataDirError> {
         let state = &mut *self.state();
         state.files = Default::default();
-        for (which, unopened) in FILES.into_iter().zip(&state.unopened) {
+        let files = Vec::from_iter(FILES.into_iter().zip(&state.unopened));
+        crate::host::disk::together(&files, |&(which, unopened)| {
             let mut offsets = unopened.clone();
             offsets.extend(
                 closed
                     .iter()
                     .filter_map(|(tp, offsets)| Some((tp.clone(), entry(which, *offsets)?))),
             );
-            self.dir.write_checkpoint(which, &offsets)?;
-        }
+            self.dir.write_checkpoint(which, &offsets)
+        })?;
         state.start_markers.clear(&self.dir);
         Ok(())
     }

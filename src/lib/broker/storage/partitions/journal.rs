@@ -1,11 +1,13 @@
 //! Keeps the journal consistent with the logs that are opened and closed.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::broker::error::PartitionsError;
 use crate::broker::log::{DataDirError, Journal, Log, Shutdown};
 use crate::broker::storage::partition::SyncQueue;
-use crate::types::{Offset, TopicPartition};
+use crate::broker::telemetry::notices::Notice;
+use crate::types::{Offset, TopicPartition, WallMs};
 
 use super::Partitions;
 
@@ -18,6 +20,14 @@ impl Partitions {
     /// Returns the partitions that wait for a sync.
     pub(crate) fn sync_queue(&self) -> &SyncQueue {
         &self.shared.syncs
+    }
+
+    /// Recovers the last run's journal, and reports its damage. Blocks.
+    pub(super) fn recover_journal(&self, now: WallMs) -> Result<(), DataDirError> {
+        Journal::recover(&self.shared.dir, now, |damage| {
+            self.shared.faults.damaged_files.fetch_add(1, Ordering::Relaxed);
+            self.shared.notices.log(&Notice::Damaged(damage.clone()));
+        })
     }
 
     /// Withdraws the records of earlier logs with these names. Call it before creating the logs, or
@@ -63,7 +73,7 @@ impl Partitions {
         Ok(self.shared.dir.sync()?)
     }
 
-    /// Removes the journal at shutdown, once the logs are synced.
+    /// Removes the journal once the shutdown is marked as clean.
     pub(super) fn remove_journal(&self) -> Result<(), DataDirError> {
         self.journal().shut_down().map_err(|error| self.dir_error(error))
     }
