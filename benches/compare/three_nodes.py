@@ -22,7 +22,7 @@ HERE = Path(__file__).resolve().parent
 RECORD_BYTES = 1024
 REPLICAS = 3
 # The client's own JIT compiler needs this long.
-CLIENT_WARM_UP_S = 5
+CLIENT_WARM_UP_S = 12
 
 
 @dataclass(frozen=True)

@@ -131,7 +131,7 @@ impl<O: Observer> Driver<O> {
             return Ok((result, None));
         }
 
-        if follower.phase != ReadPhase::Again {
+        if matches!(follower.phase, ReadPhase::First { .. }) {
             let previous = self.compaction.reports.insert(follower.id, report);
             if previous != Some(report) {
                 self.advance_removal_offset();

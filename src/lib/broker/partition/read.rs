@@ -90,6 +90,11 @@ pub enum ReadPhase {
         /// The arrival time.
         at: Tick,
     },
+    /// The only read of a request that reports a sync and asks for no records.
+    Report {
+        /// The arrival time.
+        at: Tick,
+    },
     /// A read after waiting.
     Again,
 }
@@ -248,7 +253,13 @@ impl<O: Observer> Driver<O> {
     ) {
         let FetchingFollower { id: by, broker_epoch, log_start: start, synced_end, phase } =
             follower;
-        let ReadPhase::First { at } = phase else { return };
+        let at = match phase {
+            // A later fetch has overtaken it. An idle partition would keep the older offset, and
+            // its high watermark would stall.
+            ReadPhase::Report { .. } if self.replica.has(by, from) => return,
+            ReadPhase::First { at } | ReadPhase::Report { at } => at,
+            ReadPhase::Again => return,
+        };
         if from < log_offsets.start {
             return;
         }

@@ -221,6 +221,32 @@ impl<D: Disk> Quorum<D> {
         self.tick_reports();
     }
 
+    /// Returns how many of the next ticks only count time, so that they may come late.
+    ///
+    /// A follower's count ends just after the next heartbeat is due, because a pause of the
+    /// process must not use up its election timeout.
+    pub(crate) fn quiet_ticks(&self) -> u32 {
+        let raft = &self.node.raft;
+        let is_settled = raft.leader_id != raft::INVALID_ID
+            && self.fast_election.is_none()
+            && self.startup.is_none()
+            && self.snapshot_ticks.is_empty();
+        if !is_settled {
+            return 0;
+        }
+        let heartbeat = raft.heartbeat_timeout();
+        let (next_step, timeout) = match raft.state {
+            StateRole::Leader => {
+                (heartbeat.saturating_sub(raft.heartbeat_elapsed()), raft.election_timeout())
+            }
+            StateRole::Follower | StateRole::Candidate | StateRole::PreCandidate => {
+                (heartbeat + 2, self.timeout_ticks)
+            }
+        };
+        let due_in = next_step.min(timeout.saturating_sub(raft.election_elapsed));
+        u32::try_from(due_in.saturating_sub(1)).unwrap_or(0)
+    }
+
     /// Lengthens the election timeout with each term that commits no proposal, until a leader
     /// outlasts the longest timeout.
     ///

@@ -35,6 +35,10 @@ pub enum PlantedBug {
     FailedSyncIgnored,
     /// A follower that fetches during its sync reports its fetch offset as synced.
     FetchedReportedAsSynced,
+    /// A truncation leaves its records in the journal.
+    TruncationNotJournaled,
+    /// A truncation does not lower the end of the synced records.
+    TruncatedRecordsStaySynced,
 }
 
 thread_local! {

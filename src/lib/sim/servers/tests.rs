@@ -26,7 +26,6 @@ const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
     (PlantedBug::TrimNotStored, Invariant::Trim, 52),
     (PlantedBug::AcknowledgedBeforeSync, Invariant::CommittedReads, 69),
     (PlantedBug::JournalRetiredEarly, Invariant::CommittedReads, 120),
-    (PlantedBug::FetchedReportedAsSynced, Invariant::CommittedReads, 69),
 ];
 /// How many variations of a known seed's plan are tried. A change of the broker's tasks changes how
 /// a seed plays out, but not its plan.

@@ -98,7 +98,10 @@ fn reader_of(cx: &Context, request: &FetchRequest, at: Tick) -> Reader {
             broker_epoch: BrokerEpoch::new(request.replica_state.replica_epoch),
             log_start: None,
             synced_end: None,
-            phase: ReadPhase::First { at },
+            phase: match request.max_bytes {
+                0 => ReadPhase::Report { at },
+                _ => ReadPhase::First { at },
+            },
         }),
         (Some(id), _) => Reader::Claims(id),
     }
@@ -682,8 +685,10 @@ impl Fetch {
 
     fn read_params(&self, requested: &RequestPartition, bytes_before: usize) -> ReadParams {
         let left = self.bytes_max.saturating_sub(bytes_before);
-        // A follower asks for no bytes if it only reports a sync.
-        let is_report = self.bytes_max == 0 && matches!(self.reader, Reader::Replica(_));
+        let is_report = matches!(
+            self.reader,
+            Reader::Replica(FetchingFollower { phase: ReadPhase::Report { .. }, .. })
+        );
         ReadParams {
             from: requested.fetch_offset,
             bytes_max: left.min(usize::try_from(requested.partition_max_bytes).unwrap_or(0)),

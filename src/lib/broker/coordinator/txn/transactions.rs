@@ -286,14 +286,25 @@ impl Transactions {
         marked: Option<Producer>,
         out: &mut Vec<Effect>,
     ) {
-        let Some(entry) = self.ids.get(id).filter(|entry| !entry.has_record_in_flight) else {
+        let Some(entry) = self.ids.get_mut(id).filter(|entry| !entry.has_record_in_flight) else {
             return;
         };
         let Some(txn) = &entry.txn else { return };
-        if let TxnState::Prepared(result) = txn.state
-            && marked.is_none_or(|marked| marked == txn.producer)
+        let TxnState::Prepared(result) = txn.state else { return };
+        if marked.is_some_and(|marked| marked != txn.producer) {
+            return;
+        }
+        let complete = txn.completed(result, now.wall);
+        // The first record of the next transaction implies the Complete record, and saves its sync.
+        if let Some(WaitingRequest { request: add @ TxnRequest::Add { .. }, .. }) =
+            entry.waiting.first()
+            && let Decision::Change(next, response) =
+                decide(Some(&complete), id, add, &self.config, now.wall)
         {
-            let complete = txn.completed(result, now.wall);
+            let WaitingRequest { ticket, deadline, .. } = entry.waiting.remove(0);
+            self.timers.disarm(id, Timer::RequestTimeout(ticket), deadline);
+            self.append(vec![(id.clone(), Some(next))], Some((ticket, response)), out);
+        } else {
             self.append(vec![(id.clone(), Some(complete))], None, out);
         }
     }

@@ -163,7 +163,7 @@ struct LoopState {
     /// and its time of silence to the controller, whose lease for that broker counts from when it
     /// fell silent.
     last_other_leader: Option<BrokerId>,
-    /// Ticks since the last message from that leader. A pause of this process adds only one tick.
+    /// Ticks since the last message from that leader. A pause of this process adds only a few.
     silent_ticks: u32,
     /// The last value of the applier's progress counter, and for how many ticks it has been
     /// unchanged. `None` while the applier is idle.
@@ -194,7 +194,7 @@ impl Driver {
             }
             self.check_divergence()?;
             self.dispatch_outputs(&mut out, &mut state);
-            let mut next = match self.wait(&state).await {
+            let mut next = match self.wait(&mut state).await {
                 Ok(command) => Some(command),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -212,8 +212,7 @@ impl Driver {
             }
 
             if Instant::now() >= state.next_tick {
-                self.quorum.tick();
-                state.silent_ticks = state.silent_ticks.saturating_add(1);
+                self.tick(&mut state);
                 self.watch_applier(&mut state);
                 // Do not catch up on ticks after a pause. Messages from the other nodes should
                 // arrive before any timeout fires.
@@ -266,13 +265,29 @@ impl Driver {
         self.quorum.transfer_to(successor).is_ok()
     }
 
-    async fn wait(&mut self, state: &LoopState) -> Result<DriverCommand, RecvTimeoutError> {
+    fn tick(&mut self, state: &mut LoopState) {
+        self.quorum.tick();
+        state.silent_ticks = state.silent_ticks.saturating_add(1);
+    }
+
+    /// Waits for a command or for the next tick that acts, and makes up for the ticks in between.
+    async fn wait(&mut self, state: &mut LoopState) -> Result<DriverCommand, RecvTimeoutError> {
         if self.quorum.leads_alone() {
             // A quorum of one needs no ticks.
             return self.queue.recv(None).await;
         }
-        let until_tick = state.next_tick.saturating_duration_since(Instant::now());
-        self.queue.recv(Some(until_tick)).await
+        let quiet_ticks = if state.step.is_none() { self.quorum.quiet_ticks() } else { 0 };
+        let due = state.next_tick + TICK * quiet_ticks;
+        let received = self.queue.recv(Some(due.saturating_duration_since(Instant::now()))).await;
+        let now = Instant::now();
+        for _ in 0..quiet_ticks {
+            if now < state.next_tick {
+                break;
+            }
+            self.tick(state);
+            state.next_tick += TICK;
+        }
+        received
     }
 
     fn handle(&mut self, command: DriverCommand, memory: &mut LoopState) -> Result<(), RaftError> {

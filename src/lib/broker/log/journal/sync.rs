@@ -6,6 +6,8 @@ use std::sync::Arc;
 use super::{Journal, JournalFrame};
 use crate::broker::log::error::io_at;
 use crate::broker::log::{Log, LogError};
+#[cfg(test)]
+use crate::host::simulated::probes::PlantedBug;
 use crate::types::{Offset, WallMs};
 
 /// More unsynced bytes than this are flushed in their segment, so that they are written once.
@@ -125,6 +127,10 @@ impl Log {
 
     /// Withdraws the records from `to` on from the journal. Call it before a truncation.
     pub(in crate::broker::log) fn truncate_journal(&self, to: Offset) -> Result<(), LogError> {
+        #[cfg(test)]
+        if PlantedBug::TruncationNotJournaled.is_planted() {
+            return Ok(());
+        }
         let Some(journal) = &self.sync.journal else { return Ok(()) };
         journal.truncate(std::slice::from_ref(&self.tp), to).map_err(io_at(&*self.dir))?;
         Ok(())
@@ -132,6 +138,10 @@ impl Log {
 
     /// Lowers the synced end to `end` after a truncation.
     pub(in crate::broker::log) fn lower_synced_end(&mut self, end: Offset) {
+        #[cfg(test)]
+        if PlantedBug::TruncatedRecordsStaySynced.is_planted() {
+            return;
+        }
         if let Some(point) = &mut self.sync.point {
             point.end = point.end.min(end);
         }

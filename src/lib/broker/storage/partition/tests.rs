@@ -123,18 +123,22 @@ async fn locking_during_an_unrelated_panic_keeps_the_partition_online() {
 
 /// Follower 2 reports that it has the first record.
 fn catch_up(partition: &Partition) {
+    fetch_as_follower(partition, 1, ReadPhase::First { at: TICK });
+}
+
+fn fetch_as_follower(partition: &Partition, from: i64, phase: ReadPhase) {
     let follower = BrokerId::new(2).expect("valid id");
     let by = Reader::Replica(FetchingFollower {
         synced_end: None,
         id: follower,
         broker_epoch: None,
-        log_start: None,
-        phase: ReadPhase::First { at: TICK },
+        log_start: Some(Offset::ZERO),
+        phase,
     });
     let isolation = Isolation::Uncommitted;
     let source = ReadFrom::Disk;
     let params = ReadParams {
-        from: 1,
+        from,
         bytes_max: 0,
         first_batch_always: false,
         isolation,
@@ -145,6 +149,19 @@ fn catch_up(partition: &Partition) {
         source,
     };
     partition.read(&params).expect("fetch");
+}
+
+#[tokio::test]
+async fn a_report_that_a_fetch_has_overtaken_is_ignored() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let partition = leader(dir.path());
+    let has_record = || partition.has(BrokerId::new(2).expect("valid id"), offset(1));
+    fetch_as_follower(&partition, 1, ReadPhase::Report { at: TICK });
+    assert!(has_record());
+    fetch_as_follower(&partition, 0, ReadPhase::Report { at: TICK });
+    assert!(has_record());
+    fetch_as_follower(&partition, 0, ReadPhase::First { at: TICK });
+    assert!(!has_record(), "a fetch tells of a truncation");
 }
 
 fn activity_of(partition: &Partition) -> Arc<Activity> {

@@ -12,12 +12,16 @@ use crate::host::simulated::probes::PlantedBug;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::{BatchBuilder, BatchOptions};
 use crate::sim::report::Invariant;
+use crate::sim::servers::nodes::Shutdown;
 use crate::sim::servers::plan::Plan;
 use crate::sim::servers::run::{simulate, start};
 use crate::sim::servers::world::World;
 
 use super::requests::{ACKS_ALL, ACKS_LEADER, NO_TIMEOUT_MS, RawClient, now_ms, produce_request};
-use super::steps::{MARGIN, create_known_topic, node, replica, short_session, until};
+use super::steps::{
+    MARGIN, WAIT_TIMEOUT, create_known_topic, heal, isolate, leader_known_to, node, replica,
+    short_session, until, wait_until_replicated,
+};
 use super::{check, controller_and_others, create_topic};
 
 const SHORT_TIMEOUT_MS: i32 = 500;
@@ -34,16 +38,38 @@ fn set_hung(machine: Machine, is_hung: bool) {
     machine.change(|state| state.is_disk_hung = is_hung);
 }
 
+/// Checks that `script` passes, and that it loses or corrupts a record with each bug under one of
+/// a few seeds.
+fn check_finds<F: Future<Output = ()> + Send + 'static>(
+    bugs: &[PlantedBug],
+    plan: fn() -> Plan,
+    script: fn(Arc<World>) -> F,
+) {
+    check(plan, script);
+    for bug in bugs {
+        let violations =
+            (0..8).filter_map(|seed| simulate(seed, Some(*bug), plan, script).violation);
+        let found = violations.map(|violation| violation.invariant).next();
+        assert_eq!(found, Some(Invariant::Durability), "{bug:?}");
+    }
+}
+
+/// Produces a record that a hung disk cannot have synced.
+async fn produce_unsynced(world: &World, leader: &RawClient, value: &str) {
+    if leader.produce(ACKS_ALL, SHORT_TIMEOUT_MS, value).await != ErrorCode::RequestTimedOut {
+        world.violate(Invariant::Durability, "an unsynced record was acknowledged".to_owned());
+    }
+}
+
 #[test]
 fn record_is_committed_only_once_every_in_sync_replica_has_synced_it() {
-    check(short_session, |world| async move {
+    check_finds(&[PlantedBug::FetchedReportedAsSynced], short_session, |world| async move {
         start(&world).await;
         let (_, others) = controller_and_others(&world);
         let client = client_with_a_record(&world, &others).await;
         for (committed, hung) in (1..).zip(&others) {
             set_hung(*hung, true);
-            let produced = client.produce(ACKS_ALL, SHORT_TIMEOUT_MS, "b").await;
-            assert_eq!(produced, ErrorCode::RequestTimedOut);
+            produce_unsynced(&world, &client, "b").await;
             assert_eq!(client.consume().await.1, committed);
             set_hung(*hung, false);
             let leader = replica(&world, others[0]).expect("the leader has a replica");
@@ -57,9 +83,7 @@ fn record_is_committed_only_once_every_in_sync_replica_has_synced_it() {
 #[test]
 fn record_whose_sync_fails_is_not_acknowledged() {
     let plan = || Plan::without_faults(1);
-    check(plan, produce_while_syncs_fail);
-    let planted = simulate(0, Some(PlantedBug::FailedSyncIgnored), plan, produce_while_syncs_fail);
-    assert_eq!(planted.violation.map(|violation| violation.invariant), Some(Invariant::Durability));
+    check_finds(&[PlantedBug::FailedSyncIgnored], plan, produce_while_syncs_fail);
 }
 
 async fn produce_while_syncs_fail(world: Arc<World>) {
@@ -72,6 +96,42 @@ async fn produce_while_syncs_fail(world: Arc<World>) {
     if produced == ErrorCode::None {
         world.violate(Invariant::Durability, "an unsynced record was acknowledged".to_owned());
     }
+}
+
+#[test]
+fn truncated_records_stay_gone_after_a_power_loss() {
+    let bugs = [PlantedBug::TruncationNotJournaled, PlantedBug::TruncatedRecordsStaySynced];
+    let plan = || short_session().with("auto.leader.rebalance.enable", false);
+    check_finds(&bugs, plan, |world| async move {
+        start(&world).await;
+        let (controller, others) = controller_and_others(&world);
+        let replaced = others[0];
+        let client = client_with_a_record(&world, &[replaced, controller, others[1]]).await;
+        isolate(&world, replaced);
+        for value in ["x", "y", "z"] {
+            assert_eq!(client.produce(ACKS_LEADER, NO_TIMEOUT_MS, value).await, ErrorCode::None);
+        }
+        let leader = || leader_known_to(&world, controller);
+        let has_moved = || leader().is_some_and(|leader| leader != replaced);
+        until("another node leads", WAIT_TIMEOUT, has_moved).await;
+        heal(&world, replaced);
+        assert_eq!(wait_until_replicated(&world).await, 1);
+
+        // The first record after the truncation starts a leader epoch, which needs the disk.
+        let client = RawClient::connect(leader().expect("the cluster is healthy")).await;
+        assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "b").await, ErrorCode::None);
+        set_hung(replaced, true);
+        produce_unsynced(&world, &client, "c").await;
+        set_hung(replaced, false);
+        wait_until_replicated(&world).await;
+
+        drop(world.nodes.take_down(replaced, Shutdown::PowerLoss).await);
+        wait_until_replicated(&world).await;
+        let (values, _) = RawClient::connect(replaced).await.consume().await;
+        if values != ["a", "b", "c"] {
+            world.violate(Invariant::Durability, format!("the replica has {values:?}"));
+        }
+    });
 }
 
 #[test]
