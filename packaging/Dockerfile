@@ -1,5 +1,5 @@
 # From the repository root: docker build -f packaging/Dockerfile -t klog .
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked --bin klog

@@ -16,14 +16,21 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: actions/setup-go@v6
         with:
           go-version-file: tests/clients/go/go.mod
           cache: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: mamba-org/setup-micromamba@v2
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
+        run: rustup toolchain install 1.100 --profile minimal --component clippy,rustfmt && rustup default 1.100
       # The script installs system packages, and the tests create namespaces.
       - name: Run all checks
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
@@ -35,7 +42,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal --component clippy --target aarch64-apple-darwin && rustup default 1.95
+        run: rustup toolchain install 1.100 --profile minimal --component clippy --target aarch64-apple-darwin && rustup default 1.100
       - name: Lint and link for macOS
         run: .ci/macos
       - name: Run the tests with the portable code
@@ -47,7 +54,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - name: Install Rust
-        run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+        run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Run the demo
         run: cargo run --locked -- cluster run -- sh examples/pipeline.sh
       # Without CI, those that need a Linux namespace are skipped.

@@ -2,7 +2,7 @@
 """Measures acks=all requests per second on one node: klog and Apache Kafka, each with and without a sync before the response.
 
 Each producer has one request in flight, with one record of 200 B per partition. The modes take turns, and are topic configs.
-Needs Java 17, Maven, rustc and, for --delay-ms, a C compiler.
+Needs Java 25, Maven, rustc and, for --delay-ms, a C compiler.
 """
 
 import argparse

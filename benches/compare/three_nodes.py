@@ -2,7 +2,7 @@
 """Measures three nodes under Kafka's Java producer: klog with its syncs, beside Apache Kafka without any.
 
 The load is keyed records of 1 KiB over 100 partitions, with three replicas, acks=all and linger.ms=0, at fixed rates. Disk bytes are those
-of the whole machine, so run nothing else. Needs Linux, Java 17, Maven and a C compiler.
+of the whole machine, so run nothing else. Needs Linux, Java 25, Maven and a C compiler.
 """
 
 import argparse

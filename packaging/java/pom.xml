@@ -4,7 +4,7 @@
   <groupId>klog</groupId>
   <artifactId>klog-broker</artifactId>
   <version>0.0.0</version>
-  <description>A Kafka-compatible broker and CLI in one binary, with a JUnit 5 extension</description>
+  <description>A Kafka-compatible broker and CLI in one binary, with a JUnit extension</description>
   <licenses>
     <license>
       <name>Apache-2.0</name>
@@ -14,7 +14,7 @@
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-api</artifactId>
-      <version>5.10.2</version>
+      <version>6.1.3</version>
       <scope>provided</scope>
     </dependency>
   </dependencies>

@@ -58,7 +58,7 @@ static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(|| {
 pub fn fragment(template: &str, context: &Value) -> Result<String> {
     ENVIRONMENT
         .get_template(template)
-        .and_then(|template| template.render(context))
+        .and_then(|template| template.render(minijinja::value::Serde(context)))
         .map_err(PageError::internal)
 }
 

@@ -31,7 +31,7 @@ fn write_valid(out: &mut Vec<u8>, value: &[u8]) {
     match value.first() {
         Some(b'{') => {
             let children: Vec<&[u8]> = json::children(value).collect();
-            let mut members: Vec<&[&[u8]]> = children.chunks_exact(2).collect();
+            let mut members: Vec<&[&[u8]; 2]> = children.as_chunks().0.iter().collect();
             members.sort_by_cached_key(|member| json::content(member[0]).ok());
             out.push(b'{');
             for (index, member) in members.into_iter().enumerate() {

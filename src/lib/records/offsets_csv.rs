@@ -123,7 +123,7 @@ struct Header {
 
 impl Header {
     fn parse(line: &str) -> Option<Header> {
-        [b',', b';', b'\t', b'|'].into_iter().find_map(|delimiter| {
+        b",;\t|".iter().copied().find_map(|delimiter| {
             let normalize =
                 |name: &str| name.to_ascii_lowercase().replace([' ', '"', '-', '_', '.'], "");
             let names: Vec<String> = line.split(char::from(delimiter)).map(normalize).collect();

@@ -209,7 +209,7 @@ impl OutputFormat {
 
     fn write_date(&self, out: &mut Vec<u8>, ms: i64, format: &str) {
         let shown = to_timestamp(ms)
-            .and_then(|at| strtime::format(format, &at.to_zoned(self.zone.clone())).ok());
+            .and_then(|at| strtime::format(format, &at.to_zoned_datetime(self.zone.clone())).ok());
         match shown {
             Some(shown) => out.extend_from_slice(shown.as_bytes()),
             None => write_number(out, ms),
@@ -405,7 +405,7 @@ fn piece(letter: char, modifier: Option<&str>) -> Result<Piece, String> {
 
 fn date(format: Option<&str>) -> Result<Piece, String> {
     if let Some(format) = format {
-        strtime::format(format, &Timestamp::UNIX_EPOCH.to_zoned(TimeZone::UTC))
+        strtime::format(format, &Timestamp::UNIX_EPOCH.to_zoned_datetime(TimeZone::UTC))
             .map_err(|error| format!("%d{{{format}}}: {error}"))?;
     }
     Ok(Piece::Date(format.map(str::to_owned)))

@@ -115,7 +115,7 @@ impl Length {
 fn start_of_month(month: i32) -> Option<i64> {
     let year = i16::try_from(month.div_euclid(12)).ok()?;
     let date = civil::Date::new(year, month.rem_euclid(12) as i8 + 1, 1).ok()?;
-    Some(date.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond())
+    Some(date.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp().as_millisecond())
 }
 
 fn timestamp(time_ms: i64) -> Option<Timestamp> {

@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::time::SystemTime;
 
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned, civil};
+use jiff::{Timestamp, ZonedDateTime, civil};
 
 use super::dates::to_iso;
 use crate::types::WallMs;
@@ -31,10 +31,10 @@ pub fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
     parse_time_in(text, now_ms, local_zone())
 }
 
-/// Parses epoch seconds or milliseconds in a record's data, with an optional fraction.
+/// Parses epoch seconds, milliseconds, microseconds or nanoseconds in a record's data, with an
+/// optional fraction.
 ///
-/// Numbers of other lengths are rejected. They are probably microseconds, or a spreadsheet's day
-/// count.
+/// Numbers of other lengths are rejected. They are probably a spreadsheet's day count, or a date.
 pub(super) fn parse_epoch(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
@@ -46,7 +46,9 @@ pub(super) fn parse_epoch(text: &str) -> Option<i64> {
         digits if SECONDS_DIGITS.contains(&digits) => {
             Some(fraction.bytes().chain(*b"000").take(3).fold(number, append_digit))
         }
-        digits => MILLISECONDS_DIGITS.contains(&digits).then_some(number),
+        digits => [(0, 1), (3, 1_000), (6, 1_000_000)].into_iter().find_map(|(more, per_ms)| {
+            MILLISECONDS_DIGITS.contains(&digits.checked_sub(more)?).then_some(number / per_ms)
+        }),
     }
 }
 
@@ -112,7 +114,7 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
         Some(
             text.parse::<civil::DateTime>()
                 .ok()?
-                .to_zoned(zone?.clone())
+                .to_zoned_datetime(zone?.clone())
                 .ok()?
                 .timestamp()
                 .as_millisecond(),
@@ -134,8 +136,8 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
         let span = parse_span(span)?;
         let now = Timestamp::from_millisecond(now_ms)
             .ok()?
-            .to_zoned(zone.cloned().unwrap_or(TimeZone::UTC));
-        let then: Zoned = if text.starts_with('-') {
+            .to_zoned_datetime(zone.cloned().unwrap_or(TimeZone::UTC));
+        let then: ZonedDateTime = if text.starts_with('-') {
             now.checked_sub(span).ok()?
         } else {
             now.checked_add(span).ok()?
@@ -148,7 +150,7 @@ fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64
     }
     // `civil::DateTime` would ignore a zone in brackets.
     if text.contains('[') {
-        return Some(text.parse::<Zoned>().ok()?.timestamp().as_millisecond());
+        return Some(text.parse::<ZonedDateTime>().ok()?.timestamp().as_millisecond());
     }
     date(text).or_else(|| {
         let iso = to_iso(text, |readings| match readings {

@@ -130,8 +130,9 @@ impl MockMsk {
             let signed_at =
                 jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", &request.0["x-amz-date"])
                     .unwrap();
-            let age = jiff::Timestamp::now()
-                .duration_since(signed_at.to_zoned(jiff::tz::TimeZone::UTC).unwrap().timestamp());
+            let age = jiff::Timestamp::now().duration_since(
+                signed_at.to_zoned_datetime(jiff::tz::TimeZone::UTC).unwrap().timestamp(),
+            );
             let token = request.0.get("x-amz-security-token").map_or("-", String::as_str);
             if !request.is_signed_with("s3cret") || !(0..900).contains(&age.as_secs()) {
                 let error_code = ErrorCode::SaslAuthenticationFailed.code();

@@ -88,7 +88,7 @@ pub fn key_pair(home: &Home, name: &str) -> Result<KeyPair, ClusterError> {
 fn certificates(ca_key: KeyPair, options: &Options) -> Result<(String, String), rcgen::Error> {
     // Backdated for clients whose clock is behind.
     let start = (jiff::Timestamp::now() - jiff::SignedDuration::from_hours(24))
-        .to_zoned(jiff::tz::TimeZone::UTC);
+        .to_zoned_datetime(jiff::tz::TimeZone::UTC);
     let date = |years| {
         rcgen::date_time_ymd(i32::from(start.year()) + years, start.month().unsigned_abs(), 1)
     };

@@ -352,7 +352,7 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
                     jsonl::write(&mut chunk, view, embed);
                     fingerprints.append(&mut chunk, view);
                 }
-                (None, Some(lines)) => chunk.extend(lines.bytes().chain([b'\n'])),
+                (None, Some(lines)) => chunk.extend(lines.bytes().chain(*b"\n")),
                 (Some(csv), None) => csv.write_record(&mut chunk, view),
                 (Some(csv), Some(lines)) => {
                     for line in lines.lines() {

@@ -193,7 +193,7 @@ fn parse<'a>(value: &Value<'a>, format: &Value<'a>) -> Outcome<'a> {
         return Err(mismatch());
     }
     let time = match parsed.timestamp() {
-        Some(timestamp) => Ok(timestamp.to_zoned(TimeZone::system()).datetime()),
+        Some(timestamp) => Ok(timestamp.to_zoned_datetime(TimeZone::system()).datetime()),
         None => parsed.to_datetime(),
     };
     let incomplete = |_| Exception::fatal("\"%s\" is not a complete and valid date", &[value]);

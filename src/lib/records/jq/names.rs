@@ -226,7 +226,7 @@ impl Name {
     /// Notes that the similar fields of a record that has the name are other fields.
     fn learn(&self, finding: &Finding<'_>) {
         let count_down = |left: u32| left.checked_sub(1);
-        let _ = self.lessons_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
+        let _ = self.lessons_left.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
         let mut distinct = self.distinct.lock().unwrap_or_else(PoisonError::into_inner);
         for miss in finding.misses.iter().filter(|miss| miss.is_beside_name) {
             if distinct.len() < DISTINCT_MAX {

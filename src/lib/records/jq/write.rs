@@ -83,9 +83,9 @@ impl Writer {
             {
                 self.push(node.json());
             }
-            Value::Array(Array::Parsed(node)) => self.parsed(*node, [b'[', b']'])?,
+            Value::Array(Array::Parsed(node)) => self.parsed(*node, *b"[]")?,
             Value::Object(Object::Parsed(node)) if node.has_distinct_names() => {
-                self.parsed(*node, [b'{', b'}'])?;
+                self.parsed(*node, *b"{}")?;
             }
             Value::Array(array) => {
                 let items = array.items();

@@ -108,7 +108,7 @@ pub fn span((syntax, text): Fragment) -> Span<'static> {
 pub fn format_time(ms: i64, zone: &TimeZone, format: &str) -> String {
     match Timestamp::from_millisecond(ms) {
         _ if ms == -1 => "-".to_owned(),
-        Ok(time) if ms >= 0 => time.to_zoned(zone.clone()).strftime(format).to_string(),
+        Ok(time) if ms >= 0 => time.to_zoned_datetime(zone.clone()).strftime(format).to_string(),
         Ok(_) | Err(_) => ms.to_string(),
     }
 }

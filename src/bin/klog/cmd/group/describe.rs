@@ -217,7 +217,7 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
             Ok(()) => {}
             Err(error) if error::classify(&error).status == error::USAGE => return Err(error),
             Err(error) => {
-                out.report(&error);
+                let _ = out.report(&error);
             }
         }
         if is_peer_closed(&io::stdout()) {
