@@ -692,6 +692,6 @@ pub mod types {
     }
 
     pub mod text {
-        pub use crate::types::text::trim_boms;
+        pub use crate::types::text::{TextReader, bom_len, trim_boms};
     }
 }

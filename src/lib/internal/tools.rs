@@ -14,7 +14,8 @@ pub mod copy;
 
 pub mod follow {
     pub use crate::tools::follow::{
-        Chunk, FilePattern, Flush, Follower, LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE,
+        Chunk, ContainerFormat, FilePattern, Flush, FollowParams, Follower, Inheritance,
+        LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE, Malformed, Message, Stored, pod_of,
     };
 }
 

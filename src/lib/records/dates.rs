@@ -47,8 +47,12 @@ pub(super) fn to_iso(
 /// Splits a text into its date and its time, which may be empty.
 pub(super) fn split(text: &str) -> (&str, &str) {
     let Some(colon) = text.find(':') else { return (text, "") };
-    let (date, time) =
-        text.split_at(text[..colon].trim_end_matches(|c: char| c.is_ascii_digit()).len());
+    let hour_at = text[..colon].trim_end_matches(|c: char| c.is_ascii_digit()).len();
+    // Web servers write a colon after the year.
+    if colon - hour_at == "2026".len() {
+        return (&text[..colon], &text[colon + 1..]);
+    }
+    let (date, time) = text.split_at(hour_at);
     (date.trim_end_matches(|c: char| c.is_whitespace() || matches!(c, ',' | 'T')), time)
 }
 

@@ -12,6 +12,7 @@ mod format;
 mod header;
 mod lines;
 mod parser;
+mod preamble;
 pub(super) mod rows;
 mod table;
 

@@ -5,8 +5,9 @@ use std::pin::{Pin, pin};
 use tokio::runtime::Runtime;
 
 use super::offsets::Watermarks;
+use crate::client::TopicInfo;
 use crate::client::{Client, ClientError, Isolation};
-use crate::types::TopicPartition;
+use crate::types::{Offset, TopicPartition};
 
 /// A client and its runtime. Functions that take an endpoint block the calling thread and must not
 /// be called from async code.
@@ -39,6 +40,14 @@ impl Endpoint<'_> {
     /// Fetches the log start offsets and high watermarks.
     pub(super) fn watermarks(&self, tps: &[TopicPartition]) -> Result<Watermarks, ClientError> {
         self.watermarks_at(tps, Isolation::ReadUncommitted)
+    }
+
+    /// Returns whether a topic has never had a record.
+    pub fn is_unwritten(&self, topic: &TopicInfo) -> Result<bool, ClientError> {
+        let tp = |partition| TopicPartition { topic: topic.name.clone(), partition };
+        let tps = Vec::from_iter(topic.partitions.iter().map(|partition| tp(partition.index)));
+        let watermarks = self.watermarks(&tps)?.require_all()?;
+        Ok(tps.iter().filter_map(|tp| watermarks.of(tp)).all(|(_, end)| end == Offset::ZERO))
     }
 
     /// Fetches the start and end offsets that a consumer sees at this isolation level.

@@ -23,6 +23,10 @@ pub struct Status {
     pub bytes_out: Metric,
     /// The records that were skipped, or were sent to a dead-letter topic or a file.
     pub bad_records: Metric,
+    /// How often the end of a followed file was gone before it was read.
+    pub losses: Metric,
+    /// The bytes that are known to have been there.
+    pub lost_bytes: Metric,
     /// The records in the source that have not been read yet.
     pub lag_records: Metric,
     /// The age of the oldest of them, or 0 if there is none.

@@ -40,6 +40,8 @@ mod scripts;
 mod share;
 mod shipping;
 mod shipping_crashes;
+mod shipping_formats;
+mod shipping_positions;
 mod slow_reader;
 mod stale_leaders;
 mod terminal;

@@ -38,6 +38,7 @@ fn assert_no_loss(shipper: &Shipper) {
 fn lines_wait_for_their_newline_and_name_their_file() {
     let node = Node::start();
     let mut shipper = shipper(&node, "--follow *.log -K: -H a=b -z lz4");
+    let _writer = shipper.writer("app.log");
     shipper.append("app.log", "\u{feff}k:one\r\n\ntw");
     shipper.append("other.txt", "no\n");
     shipper.start();
@@ -58,6 +59,7 @@ fn file_with_only_cr_between_its_lines_is_reported() {
     let node = Node::start();
     let mut shipper = shipper(&node, "--follow *.log --follow [{]a,b}");
     shipper.append("mac.log", "1\r2\r");
+    let _writer = shipper.writer("half.log");
     shipper.append("half.log", "3\r");
     shipper.start();
     shipper.wait_for_stderr("mac.log: its lines end in CR");
@@ -113,6 +115,7 @@ fn writer_is_followed_after_its_file_is_renamed_or_deleted() {
     expect(&shipper, "1|2|3|");
     fs::remove_file(shipper.path("app.log.1")).unwrap();
     writer.write_all(b"4\nno newline").unwrap();
+    drop(writer);
     expect(&shipper, "1|2|3|4|no newline|");
     assert_no_loss(&shipper);
 }
@@ -244,6 +247,7 @@ fn directory_that_returns_is_not_read_again() {
 fn multiline_joins_the_lines_of_a_file() {
     let node = Node::start();
     let mut shipper = shipper(&node, r"--follow *.log --multiline ^\d");
+    let _writer = shipper.writer("app.log");
     shipper.append("app.log", " stray\n1 error\r\n at a\r\n\n at b\n2 ok\n3 error\n at c\n at");
     shipper.start();
     let start = " stray|1 error\n at a\n\n at b|2 ok|";
@@ -488,7 +492,11 @@ fn positions_of_format_1_open() {
 fn unsupported_flags_are_usage_errors() {
     let node = Node::start();
     for (words, message) in [
-        ("t --follow a --input csv", "--follow reads only lines"),
+        ("t --follow a -D ;", "--follow reads only lines"),
+        ("t --follow a --encoding utf-16le", "cannot find the ends of lines in UTF-16LE"),
+        ("t --follow a -o latest", "--offset"),
+        ("t -o end", "--follow"),
+        ("t --input cri --key-field id", "use --map"),
         ("t --multiline a -D ;", "--multiline reads only lines"),
         ("t --follow a --acks 1", "--follow needs --acks all"),
         ("t --follow a -l b", "--follow"),

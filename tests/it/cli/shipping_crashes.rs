@@ -4,6 +4,8 @@
 //! `KLOG_TEST_PEER` to their addresses. Set `KLOG_TEST_SEED` for another schedule.
 
 use std::collections::BTreeSet;
+use std::os::unix::fs::symlink;
+use std::time::SystemTime;
 
 use crate::support::brokers::Brokers;
 use crate::support::serve_cluster::ServeCluster;
@@ -11,13 +13,26 @@ use crate::support::shipper::Shipper;
 use crate::support::{TEST_TIMEOUT, until};
 
 const ROUNDS: usize = 16;
-const STEPS: usize = 12;
+const STEPS: usize = 30;
 /// Every generation of every log starts with this line.
 const BANNER: &str = "started";
+
+/// Who names the rotated files.
+#[derive(Clone, Copy, PartialEq)]
+enum Scheme {
+    /// With `compress` and `delaycompress`.
+    Logrotate,
+    Log4j,
+    Winston,
+    Kubelet,
+    /// The log's name is a link to each new file.
+    Link,
+}
 
 /// A log, and what was written to it.
 struct Log {
     name: &'static str,
+    scheme: Scheme,
     /// The lines, with each banner joined to the next line.
     lines: Vec<String>,
     /// The index of the first line of the current generation.
@@ -28,9 +43,9 @@ struct Log {
 }
 
 impl Log {
-    fn new(name: &'static str) -> Log {
+    fn new((name, scheme): (&'static str, Scheme)) -> Log {
         let destroyed = BTreeSet::new();
-        Log { name, lines: Vec::new(), generation_start: 0, destroyed, rotations: 0 }
+        Log { name, scheme, lines: Vec::new(), generation_start: 0, destroyed, rotations: 0 }
     }
 
     fn write(&mut self, shipper: &Shipper, rng: &mut fastrand::Rng) {
@@ -46,16 +61,50 @@ impl Log {
         }
         // The shipper may see half a line.
         let (start, end) = text.split_at(text.len() - rng.usize(1..4));
+        let _writer = shipper.writer(self.name);
         shipper.append(self.name, start);
         shipper.append(self.name, end);
     }
 
-    /// Rotates like logrotate with `compress` and `delaycompress`.
     fn rotate(&mut self, shipper: &Shipper, rng: &mut fastrand::Rng) {
-        let name = self.name;
         if self.generation_start == self.lines.len() {
             return;
         }
+        let (name, stem, count) = (self.name, &self.name[..1], self.rotations);
+        match self.scheme {
+            Scheme::Logrotate => self.logrotate(shipper, rng),
+            Scheme::Log4j => shipper.rename(name, &format!("{stem}-{}.log", count + 1)),
+            Scheme::Winston => {
+                for number in (1..=count).rev() {
+                    shipper.rename(
+                        &format!("{stem}{number}.log"),
+                        &format!("{stem}{}.log", number + 1),
+                    );
+                }
+                shipper.rename(name, &format!("{stem}1.log"));
+            }
+            Scheme::Kubelet => {
+                let dated = |number: usize| format!("{name}.20270101-{number:06}");
+                if count > 0 {
+                    shipper.compress(&dated(count - 1));
+                    let compressed = shipper.writer(&format!("{}.gz", dated(count - 1)));
+                    compressed.set_modified(SystemTime::now()).unwrap();
+                }
+                shipper.rename(name, &dated(count));
+            }
+            Scheme::Link => self.link_to(shipper, count + 1),
+        }
+        self.rotations += 1;
+        self.generation_start = self.lines.len();
+    }
+
+    fn link_to(&self, shipper: &Shipper, number: usize) {
+        symlink(format!("target-{number}.txt"), shipper.path("next")).unwrap();
+        shipper.rename("next", self.name);
+    }
+
+    fn logrotate(&self, shipper: &Shipper, rng: &mut fastrand::Rng) {
+        let name = self.name;
         for number in (2..=self.rotations).rev() {
             shipper.rename(&format!("{name}.{number}.gz"), &format!("{name}.{}.gz", number + 1));
         }
@@ -68,8 +117,6 @@ impl Log {
         } else {
             shipper.copy_truncate(name, &format!("{name}.1"));
         }
-        self.rotations += 1;
-        self.generation_start = self.lines.len();
     }
 
     fn truncate(&mut self, shipper: &Shipper) {
@@ -126,11 +173,21 @@ fn every_surviving_line_arrives_once_and_in_order() {
     };
     let topic = format!("logs{seed}");
     // Only the second pattern matches the rotated files too.
-    let mut shipper = Shipper::new(&addresses, &topic, "--follow a.log --follow b.log*");
+    let patterns = "--follow a.log --follow b.log* --follow [c-f].log";
+    let mut shipper = Shipper::new(&addresses, &topic, patterns);
     until("three brokers", TEST_TIMEOUT, || {
         (shipper.klog(&format!("topic create {topic} -p 1 -r 3")).code == 0).then_some(())
     });
-    let mut logs = [Log::new("a.log"), Log::new("b.log")];
+    let mut logs = [
+        ("a.log", Scheme::Logrotate),
+        ("b.log", Scheme::Logrotate),
+        ("c.log", Scheme::Log4j),
+        ("d.log", Scheme::Winston),
+        ("e.log", Scheme::Kubelet),
+        ("f.log", Scheme::Link),
+    ]
+    .map(Log::new);
+    logs[5].link_to(&shipper, 0);
     shipper.start();
     settle(&shipper, &mut logs, &mut rng);
 
@@ -138,9 +195,9 @@ fn every_surviving_line_arrives_once_and_in_order() {
         let mut killed_broker = None;
         let crash_at = rng.usize(..STEPS);
         for step in 0..STEPS {
-            let log = &mut logs[rng.usize(..2)];
+            let log = &mut logs[rng.usize(..6)];
             match rng.usize(..12) {
-                0 => log.truncate(&shipper),
+                0 if log.scheme == Scheme::Logrotate => log.truncate(&shipper),
                 1..=4 => log.rotate(&shipper, &mut rng),
                 _ => log.write(&shipper, &mut rng),
             }
@@ -175,5 +232,10 @@ fn every_surviving_line_arrives_once_and_in_order() {
             });
         }
     }
-    assert_eq!(shipper.terminate(), Some(0));
+    // A process that has seen a truncation exits with 1.
+    assert_eq!(shipper.run_once(""), Some(0));
+    let records = shipper.records("%h|%s\\n");
+    for log in &logs {
+        log.check(&records);
+    }
 }

@@ -178,6 +178,19 @@ fn seeds_are_loaded_once_in_every_format() {
 }
 
 #[test]
+fn seed_that_is_a_dump_keeps_its_partitions() {
+    let sandbox = Sandbox::new();
+    let dump = [0, 2, 1].map(|n| format!("{{\"partition\":{n},\"value\":\"v{n}\"}}\n"));
+    fs::write(sandbox.path("dump.jsonl"), dump.concat()).unwrap();
+    let yaml = "seeds:\n- {topic: t, file: dump.jsonl, input: json-lines, keep-partitions: true}\n";
+    up_from(&sandbox, yaml).assert_success();
+    for partition in 0..3 {
+        let read = sandbox.run(&format!("consume t -e -p {partition}"));
+        assert_eq!(read.assert_success().stdout, format!("v{partition}\n"));
+    }
+}
+
+#[test]
 fn partial_seed_is_not_treated_as_complete() {
     let sandbox = Sandbox::new();
     let yaml = "tls: true\nseeds: [{topic: t, file: a.json}, {topic: t, file: b.json}]";

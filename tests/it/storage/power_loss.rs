@@ -20,8 +20,9 @@ use nix::sys::stat::major;
 
 use crate::support::cli::lines;
 use crate::support::serve_cluster::ServeCluster;
+use crate::support::shipper::Shipper;
 use crate::support::system::{needs_user_namespace, output_within, unshare};
-use crate::support::{TEST_TIMEOUT, skip, until};
+use crate::support::{Node, TEST_TIMEOUT, skip, until};
 
 /// Set in the process that has the mount namespace.
 const IN_NAMESPACE: &str = "POWER_LOSS_TEST_IN_NAMESPACE";
@@ -90,6 +91,27 @@ async fn nodes_recover_on_disks_that_were_filled_after_the_power_cut() {
         (machines.cluster.consume("t") == lines(1..=1_000)).then_some(())
     });
     machines.cluster.klog("topic delete t -y").assert_success();
+}
+
+/// Only the machine of the log loses power.
+#[test]
+fn shipper_repeats_no_line_after_its_host_has_lost_power() {
+    if env::var_os(IN_NAMESPACE).is_none() {
+        return run_again_in_namespace();
+    }
+    let node = Node::start();
+    let mut shipper = Shipper::new(node.address(), "t", "--follow disk/app.log");
+    let disk = Disk::create(shipper.path("disk"));
+    shipper.append("disk/app.log", lines(1..=10_000));
+    shipper.writer("disk/app.log").sync_all().unwrap();
+    shipper.append("disk/app.log", lines(10_001..=10_100));
+    assert_eq!(shipper.run_once(""), Some(0));
+    disk.cut_power();
+    run(Command::new("umount").arg(&disk.path));
+    disk.mount();
+    shipper.append("disk/app.log", lines(10_101..=10_101));
+    assert_eq!(shipper.run_once(""), Some(0));
+    assert!(shipper.records("%s\\n") == lines(1..=10_101));
 }
 
 fn run_again_in_namespace() {

@@ -29,7 +29,7 @@ impl Shipper {
             sandbox,
             addresses: addresses.to_owned(),
             topic: topic.to_owned(),
-            flags: flags.split(' ').map(str::to_owned).collect(),
+            flags: flags.split_whitespace().map(str::to_owned).collect(),
         }
     }
 
@@ -82,8 +82,21 @@ impl Shipper {
     }
 
     pub fn append(&self, name: &str, text: impl AsRef<[u8]>) {
-        let mut file = File::options().create(true).append(true).open(self.path(name)).unwrap();
-        file.write_all(text.as_ref()).unwrap();
+        self.writer(name).write_all(text.as_ref()).unwrap();
+    }
+
+    /// Opens a file as a program that logs to it does.
+    pub fn writer(&self, name: &str) -> File {
+        File::options().create(true).append(true).open(self.path(name)).unwrap()
+    }
+
+    /// Runs the shipper with `-e` and more flags, and returns its exit code.
+    pub fn run_once(&mut self, flags: &str) -> Option<i32> {
+        let own = self.flags.clone();
+        self.flags.extend(flags.split_whitespace().chain(["-e"]).map(str::to_owned));
+        self.start();
+        self.flags = own;
+        self.exit_code()
     }
 
     pub fn rename(&self, from: &str, to: &str) {

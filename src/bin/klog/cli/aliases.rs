@@ -85,7 +85,14 @@ const PRODUCE: &[Rule] = &[
             Some(format!("--property=delivery.timeout.ms={}", parse_duration(value)?.as_millis()))
         }),
     ),
-    ("--output-format -o", Alias("--report={}")),
+    ("--output-format", Alias("--report={}")),
+    // rpk means a format, and kcat's users an offset.
+    (
+        "-o",
+        Convert(|value| {
+            Some(format!("--{}={value}", if value.contains('%') { "report" } else { "offset" }))
+        }),
+    ),
     (
         "--timeout --max-block-ms",
         Hint("use -X linger.ms=MS to batch records, or -X delivery.timeout.ms=MS to limit retries"),

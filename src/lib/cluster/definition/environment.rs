@@ -126,6 +126,7 @@ pub struct Seed {
     key_schema: Option<String>,
     pub value_schema: Option<String>,
     columns: Option<Names>,
+    skip_lines: Option<String>,
     encoding: Option<String>,
     decimal_mark: Option<String>,
     date_order: Option<String>,
@@ -151,6 +152,9 @@ pub struct Seed {
     /// Whether the file sets `retention.ms` for the topic. If not, old records turn retention off.
     #[serde(skip)]
     has_retention: bool,
+    /// Whether the file sets the topic's partition count. If not, the topic grows to fit a dump.
+    #[serde(skip)]
+    has_partitions: bool,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -198,6 +202,9 @@ impl Environment {
             seed.has_retention = topics.iter().any(|topic| {
                 topic.name == seed.topic.as_str() && topic.configs.contains_key("retention.ms")
             });
+            seed.has_partitions = topics
+                .iter()
+                .any(|topic| topic.name == seed.topic.as_str() && topic.partitions.is_some());
             if !topics.iter().any(|topic| topic.name == seed.topic.as_str()) {
                 topics.push(Topic {
                     name: seed.topic.to_string(),
@@ -369,6 +376,7 @@ impl Seed {
         let mut args = vec!["produce"];
         args.extend(input);
         for (flag, is_set) in [
+            ("--grow-if-empty", !self.has_partitions),
             ("--null", self.tombstones),
             ("--allow-ambiguous", self.allow_ambiguous),
             ("--keep-partitions", self.keep_partitions),
@@ -401,6 +409,7 @@ impl Seed {
             ("key-schema", self.key_schema.as_slice()),
             ("value-schema", self.value_schema.as_slice()),
             ("columns", names(&self.columns)),
+            ("skip-lines", self.skip_lines.as_slice()),
             ("encoding", self.encoding.as_slice()),
             ("decimal-mark", self.decimal_mark.as_slice()),
             ("date-order", self.date_order.as_slice()),

@@ -171,7 +171,7 @@ fn sync_range(file: &File, from: u64, bytes_len: u64, how: c_uint) -> io::Result
 /// On FUSE and some shared file systems, `syncfs` succeeds without reaching the disk behind them.
 pub fn sync_all(path: &Path) -> io::Result<()> {
     let dir = File::open(path)?;
-    if !fstatfs(&dir).is_ok_and(|stat| honours_syncfs(stat.filesystem_type())) {
+    if !fstatfs(&dir).is_ok_and(|stat| is_local(stat.filesystem_type())) {
         return sync_each(path);
     }
     match nix::unistd::syncfs(dir).map_err(io::Error::from) {
@@ -180,7 +180,30 @@ pub fn sync_all(path: &Path) -> io::Result<()> {
     }
 }
 
-fn honours_syncfs(kind: FsType) -> bool {
+/// Returns whether any process has a file open for writing, or `None` if that cannot be known.
+///
+/// A read lease is refused exactly then. Only the file's owner, or a process with `CAP_LEASE`, may
+/// ask for one, and it says nothing about other machines.
+pub fn has_writer(file: &File) -> Option<bool> {
+    use nix::libc::{F_RDLCK, F_SETLEASE, F_UNLCK, SIGURG, c_int, fcntl};
+    /// `libc` does not define this for every C library.
+    const F_SETSIG: c_int = 10;
+    if !is_local(fstatfs(file).ok()?.filesystem_type()) {
+        return None;
+    }
+    // SAFETY: these commands take an integer, and the descriptor is borrowed, hence open.
+    let set =
+        |command, value: c_int| Errno::result(unsafe { fcntl(file.as_raw_fd(), command, value) });
+    // A writer that arrives during the lease would send SIGIO, which ends the process.
+    set(F_SETSIG, SIGURG).ok()?;
+    match set(F_SETLEASE, F_RDLCK) {
+        Ok(_) => set(F_SETLEASE, F_UNLCK).ok().map(|_| false),
+        Err(errno) => (errno == Errno::EAGAIN).then_some(true),
+    }
+}
+
+/// Returns whether this kernel is known to be the only one that writes to a file system.
+fn is_local(kind: FsType) -> bool {
     [EXT4_SUPER_MAGIC, XFS, F2FS_SUPER_MAGIC, OVERLAYFS_SUPER_MAGIC, TMPFS_MAGIC].contains(&kind)
         || COPIES_ON_WRITE.contains(&kind)
 }
@@ -426,7 +449,7 @@ mod tests {
     #[test]
     fn fuse_and_9p_are_synced_file_by_file() {
         let kinds = [EXT4_SUPER_MAGIC, FsType(0x6573_5546), FsType(0x0102_1997)];
-        assert_eq!(kinds.map(honours_syncfs), [true, false, false]);
+        assert_eq!(kinds.map(is_local), [true, false, false]);
     }
 
     #[test]

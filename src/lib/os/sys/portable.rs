@@ -241,6 +241,10 @@ pub fn confine_worker(bytes_max: u64) -> io::Result<()> {
 
 pub fn disable_huge_pages() {}
 
+pub fn has_writer(_: &File) -> Option<bool> {
+    None
+}
+
 #[derive(Debug)]
 pub enum DirWatcher {}
 

@@ -63,6 +63,8 @@ pub struct TableSchema {
     pub columns: Vec<Column>,
     /// The names of the columns, if the input has no header.
     pub names: Option<Vec<String>>,
+    /// How many lines precede the header, or the first row.
+    pub skipped_lines: usize,
     /// The spelling of cells, and of the timestamp field of any input.
     pub locale: CellLocale,
     /// Whether to accept a header that looks like data, and TSV quotes that seem to join rows.
@@ -159,7 +161,9 @@ impl TimestampReader {
 
     /// Returns epoch milliseconds. An error completes a sentence that starts with the text.
     pub fn read(&mut self, text: &str) -> Result<i64, String> {
-        const NOT_A_TIME: &str = "is not a date, or epoch seconds or milliseconds";
+        const NOT_A_TIME: &str = "is not a date, or a time since 1970 in s, ms, µs or ns";
+        // Web servers put their times in brackets.
+        let text = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
         let ms = if text.parse::<f64>().is_ok() {
             parse_epoch(text)
         } else if let Ok(time) = text.parse::<Timestamp>() {

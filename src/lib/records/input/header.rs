@@ -1,15 +1,17 @@
 //! Detects the delimiter and the header row of CSV or TSV input.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
 use csv::ByteRecord;
 
 use super::cells::TableSchema;
+use super::preamble::{Comments, lines};
 use super::rows::{CELLS_MAX, RowReader, cell_spans, filled_width, padding_len};
 use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
 use crate::records::dates::{readings, split, time_of_day};
+use crate::records::text::count_of;
 use crate::schema::{CellType, Column};
 use crate::types::OrderBy as _;
 
@@ -17,6 +19,10 @@ use crate::types::OrderBy as _;
 const SAMPLE_ROWS: usize = 20;
 /// How much of each cell detection examines. A wrong delimiter makes one cell of a whole row.
 const SAMPLE_CELL_BYTES: usize = 64 << 10;
+
+/// The years that may name columns, and the largest gap between two of them.
+const YEARS: Range<i32> = 1700..2200;
+const YEARS_STEP_MAX: i32 = 10;
 
 /// The header row.
 #[derive(Clone)]
@@ -42,21 +48,44 @@ impl Header {
         schema: &TableSchema,
         warnings: &mut Warnings,
     ) -> Result<Option<Header>, String> {
+        let skipped = lines(input).take(schema.skipped_lines).map(<[u8]>::len).sum();
         // Excel's way to declare the delimiter.
-        let (start, delimiters) = match input {
+        let (start, delimiters) = match &input[skipped..] {
             [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => {
-                ("sep=,".len(), std::slice::from_ref(delimiter))
+                (skipped + "sep=,".len(), std::slice::from_ref(delimiter))
             }
-            _ => (0, delimiters),
+            _ => (skipped, delimiters),
         };
-        let samples: Vec<Sample> = delimiters
-            .iter()
-            .map(|delimiter| Sample::read(&input[start..], at_end, *delimiter))
-            .collect();
+        let samples_at = |start: usize| {
+            let read = |delimiter: &u8| Sample::read(&input[start..], at_end, *delimiter);
+            Vec::from_iter(delimiters.iter().map(read))
+        };
         if let Some(names) = &schema.names {
-            return Header::given(names, &samples, input, start, at_end);
+            return Header::given(names, &samples_at(start), input, start, at_end);
+        }
+
+        let comments = Comments::read(&input[start..]);
+        let mut start = start + comments.len;
+        let mut comments_count = comments.count;
+        let mut samples = samples_at(start);
+        let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
+        // NumPy writes its header as a comment.
+        if comments.count > 0 && !schema.allows_ambiguous && sample.starts_with_data() {
+            let with_last =
+                Sample::read(&input[start - comments.last_len..], at_end, sample.delimiter);
+            if with_last.rows.first().map(ByteRecord::len)
+                == sample.rows.first().map(ByteRecord::len)
+            {
+                start -= comments.last_len;
+                comments_count -= 1;
+                samples = vec![with_last];
+            }
         }
         let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
+        if comments_count > 0 {
+            warnings
+                .add(&format!("skipped {} at the start", count_of(comments_count, "comment line")));
+        }
         let index = sample.header_index();
         let Some(span) = sample.spans.get(index) else {
             return if sample.has_unclosed_quote {
@@ -69,7 +98,7 @@ impl Header {
         RowReader::new(&input[start..][span.clone()], true, sample.delimiter).read(&mut row);
 
         if index == 0 && !schema.allows_ambiguous {
-            sample.check_first_row_is_no_data()?;
+            sample.check_first_row(input, start)?;
         }
         let names = column_names(&row)?;
         let width = filled_width(&row);
@@ -294,10 +323,52 @@ impl Sample {
             || (filled_width(first) > 1 && !is_comment(first) && self.rows.iter().all(fits))
     }
 
-    /// Fails if a cell of the first row has a type, or resembles most cells below it as `u1` does
-    /// `u2`.
-    fn check_first_row_is_no_data(&self) -> Result<(), String> {
-        let Some((first, below)) = self.rows.split_first() else { return Ok(()) };
+    /// Fails if the first row is probably not the header. The sample is from `start` in `input`.
+    fn check_first_row(&self, input: &[u8], start: usize) -> Result<(), String> {
+        let Some(first) = self.rows.first() else { return Ok(()) };
+        let cells = Vec::from_iter(first.iter().map(<[u8]>::trim_ascii));
+        let shown = excerpt(&cells.join(&b", "[..]));
+        if let Some(index @ 1..) = self.table_start()
+            && self.gaps.contains(&index)
+            && filled_width(&self.rows[index]) > first.len()
+        {
+            let row_at = start + self.spans[index].start;
+            let lines_count = lines(&input[..row_at + padding_len(&input[row_at..])]).count();
+            return Err(format!(
+                "the first row, '{shown}', is narrower than the table below it; if it is a title, \
+                 add --skip-lines {lines_count}"
+            ));
+        }
+        if self.starts_with_data() {
+            return Err(format!(
+                "the first row, '{shown}', looks like data; if it is the header, add \
+                 --allow-ambiguous, and if there is none, name the columns with --columns"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns whether the row at `index` names its columns by years, as statistics do.
+    fn has_years(&self, index: usize) -> bool {
+        let years_of = |row: &ByteRecord| {
+            let numbers = row.iter().filter(|cell| is_number(cell));
+            numbers.map(year_of).collect::<Option<Vec<i32>>>().filter(|years| years.len() > 1)
+        };
+        let is_series = |years: Vec<i32>| {
+            let mut steps = years.windows(2).map(|pair| pair[1] - pair[0]);
+            steps.clone().all(|step| (1..=YEARS_STEP_MAX).contains(&step))
+                || steps.all(|step| (1..=YEARS_STEP_MAX).contains(&-step))
+        };
+        years_of(&self.rows[index]).is_some_and(is_series)
+            && !self.rows[index + 1..]
+                .iter()
+                .any(|row| *row != self.rows[index] && years_of(row).is_some())
+    }
+
+    /// Returns whether a cell of the first row has a type, or resembles most cells below it as `u1`
+    /// does `u2`.
+    fn starts_with_data(&self) -> bool {
+        let Some((first, below)) = self.rows.split_first() else { return false };
         // The header of a concatenated file may follow a byte order mark.
         let repeats_first = |row: &ByteRecord| {
             row[0].ends_with(&first[0]) && row.iter().skip(1).eq(first.iter().skip(1))
@@ -310,15 +381,10 @@ impl Sample {
             !cell.trim_ascii().is_empty() && count * 2 > below.len()
         };
         let is_json = first.as_slice().starts_with(b"{") || first.as_slice().starts_with(b"[{");
-        if is_json || !(first.iter().any(has_type) || first.iter().enumerate().any(recurs)) {
-            return Ok(());
-        }
-        let cells = Vec::from_iter(first.iter().map(<[u8]>::trim_ascii));
-        Err(format!(
-            "the first row, '{}', looks like data; name the columns with --columns, or use it as \
-             the header with --allow-ambiguous",
-            excerpt(&cells.join(&b", "[..]))
-        ))
+        let has_years = self.has_years(0);
+        let mut cells =
+            first.iter().enumerate().filter(|(_, cell)| !(has_years && is_number(cell)));
+        !is_json && cells.any(|(index, cell)| has_type(cell) || recurs((index, cell)))
     }
 
     /// Ranks delimiters by the number of rows as wide as the header, then by that width.
@@ -375,7 +441,7 @@ impl Sample {
         let is_padded_title =
             is_one_cell && title.len() == header.len() && !header.iter().all(has_type);
         let is_set_apart = self.gaps.contains(&index) || is_padded_title;
-        let has_title = if has_number(header) {
+        let has_title = if has_number(header) && !self.has_years(index) {
             is_set_apart && is_one_cell
         } else {
             is_set_apart || self.rows.get(index + 1).is_some_and(has_number)
@@ -429,8 +495,8 @@ fn check_header_row(
         other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())
     }) {
         warnings.add(&format!(
-            "the first row, '{shown}', is used as the header; if it is a title, add a blank \
-             line below it"
+            "the first row, '{shown}', is used as the header; if it is a title, skip it \
+             with --skip-lines"
         ));
     } else if names.len() == 1 && shown.contains([',', ';']) {
         warnings.add(&format!("the header '{shown}' has only one column; check the delimiter"));
@@ -486,6 +552,10 @@ fn is_comment(row: &ByteRecord) -> bool {
     row[0].starts_with(b"# ")
 }
 
+fn year_of(cell: &[u8]) -> Option<i32> {
+    str::from_utf8(cell).ok()?.trim().parse().ok().filter(|year| YEARS.contains(year))
+}
+
 fn has_number(row: &ByteRecord) -> bool {
     row.iter().any(is_number)
 }
@@ -525,21 +595,24 @@ fn column_names(row: &ByteRecord) -> Result<Vec<String>, String> {
         return Err("the input looks like JSON; use --input json".to_owned());
     }
 
-    let mut seen = BTreeSet::new();
     let mut names = Vec::new();
     for (number, cell) in (1..=row.len()).zip(row) {
-        let name = match str::from_utf8(cell).map_err(|_| NOT_UTF8)?.trim() {
+        names.push(match str::from_utf8(cell).map_err(|_| NOT_UTF8)?.trim() {
             "" => format!("column_{number}"),
             name => name.to_owned(),
-        };
-        let is_new = seen.insert(name.clone());
-        if !is_new {
-            return Err(format!(
-                "the header has two columns named '{}'; rename one",
-                excerpt(cell)
-            ));
+        });
+    }
+    // The last number that each name has got.
+    let mut numbers: HashMap<String, usize> = names.iter().map(|name| (name.clone(), 0)).collect();
+    for name in &mut names {
+        let mut number = numbers[name.as_str()] + 1;
+        while number > 1 && numbers.contains_key(&format!("{name}_{number}")) {
+            number += 1;
         }
-        names.push(name);
+        numbers.insert(name.clone(), number);
+        if number > 1 {
+            *name = format!("{name}_{number}");
+        }
     }
     Ok(names)
 }

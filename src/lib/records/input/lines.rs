@@ -6,7 +6,7 @@ use super::InputError;
 
 /// How much of the start of the input decides its line ending, and whether it is binary.
 const DETECTION_BYTES: usize = 64 << 10;
-const BINARY_WITH_CRLF: &str = "lines end in CRLF, but the input is not UTF-8 text; keep every \
+const BINARY_WITH_CRLF: &str = "lines end in CRLF, but the input is not text; keep every \
      byte with -D '\\n', split at CRLF with -D '\\r\\n', or name its --encoding";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ impl LineRules {
     /// Returns `Ok(None)` if more input is needed. Fails if a CR may be data or a line ending.
     pub fn detect(input: &[u8], at_end: bool) -> Result<Option<LineRules>, InputError> {
         let Some(ending) = LineEnding::detect(input, at_end) else { return Ok(None) };
-        let is_text = is_text(&input[..input.len().min(DETECTION_BYTES)]);
+        let is_text = is_text(&input[..input.len().min(DETECTION_BYTES)], ending);
         if ending == LineEnding::CrLf && !is_text {
             return Err(InputError::fatal(BINARY_WITH_CRLF.to_owned()));
         }
@@ -71,7 +71,7 @@ impl LineRules {
         if line.last() != Some(&b'\r') || !self.is_text {
             return Ok(false);
         }
-        match (is_text(line), self.ending) {
+        match (is_text(line, self.ending), self.ending) {
             (false, LineEnding::CrLf) => {
                 Err(InputError { reason: BINARY_WITH_CRLF.to_owned(), consumed: Some(consumed) })
             }
@@ -80,13 +80,14 @@ impl LineRules {
     }
 }
 
-/// Returns whether `bytes` are UTF-8, possibly cut short, whose only control characters are
-/// whitespace and the escapes of a terminal.
-fn is_text(bytes: &[u8]) -> bool {
+/// Returns whether the only control characters of `bytes` are whitespace and the escapes of a
+/// terminal. They must be UTF-8, possibly cut short, unless CRLF points to a Windows code page.
+fn is_text(bytes: &[u8], ending: LineEnding) -> bool {
     // A fold is vectorized, unlike a search.
     let is_plain =
         bytes.iter().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~' | b'\r'));
     is_plain
         || bytes.iter().all(|byte| matches!(byte, b'\t'..=b'\r' | 0x1b | b' '..))
-            && str::from_utf8(bytes).err().is_none_or(|error| error.error_len().is_none())
+            && (ending == LineEnding::CrLf
+                || str::from_utf8(bytes).err().is_none_or(|error| error.error_len().is_none()))
 }

@@ -182,6 +182,16 @@ impl<'f> RecordParser<'f> {
         }
     }
 
+    /// Declares that the next input starts on this line.
+    pub fn set_line(&mut self, line: u64) {
+        self.line = line;
+    }
+
+    /// Returns whether the header of a table was found.
+    pub fn has_header(&self) -> bool {
+        self.table.is_some()
+    }
+
     /// Returns the distinct warnings so far.
     pub fn warnings(&self) -> &[String] {
         &self.warnings.0
@@ -501,7 +511,7 @@ mod tests {
         check(&csv, "a;b\n1,5;2,5\n", &[r#"{"a":"1,5","b":"2,5"}"#]);
         check(&csv, "a\nx;y\na\n", &[r#"{"a":"x;y"}"#, r#"{"a":"a"}"#]);
         check(&csv, ",a\n0,x\n", &[r#"{"column_1":"0","a":"x"}"#]);
-        check(&csv, "a,a\n1,2\n", &["! the header has two columns named 'a'; rename one"]);
+        check(&csv, "a,a,a_2,a\n1,2,3,4\n", &[r#"{"a":"1","a_3":"2","a_2":"3","a_4":"4"}"#]);
         check(&csv, "a,\"b\n", &["! a quote in the header is not closed"]);
         check(&csv, "a,b\n1,\"x\n2,y\n", &["! a quote is not closed before the end of the input"]);
         check(
@@ -536,6 +546,27 @@ mod tests {
         );
         check(&csv, "Sales,\ncountry,2024\nde,1\n", &[r#"{"country":"de","2024":"1"}"#]);
         assert_eq!(RecordParser::new(&csv).step(b"a,b,\n1,2,\n", false), Ok(ParseStep::Padding(5)));
+    }
+
+    #[test]
+    fn comments_and_titles_are_not_rows() {
+        let csv = Framing::Csv(FieldMapping::default());
+        let peru = [r#"{"country":"Peru","2019":"32.5","2020":"32.9"}"#];
+        let many = "# note\n".repeat(25);
+        for above in
+            ["", &many, "# a, b, c\r\n", "#\n## \"x\n\n", "\"A\",\"b\",\n\n\"C\",\"d\",\n\n"]
+        {
+            check(&csv, &format!("{above}country,2019,2020\nPeru,32.5,32.9\n"), &peru);
+        }
+        check(&csv, "# made by numpy\n# x,y\n1,2\n", &[r##"{"# x":"1","y":"2"}"##]);
+        check(&csv, "#,name\n1,ann\n", &[r##"{"#":"1","name":"ann"}"##]);
+        for (input, flag) in [
+            ("ann,1990,1995\nbob,1985,2019\n", "--columns"),
+            ("Source,Survey\r\n\r\nage,10,20\r\nann,1,2\r\n", "--skip-lines 2"),
+        ] {
+            let errors = all(&csv, input.as_bytes(), 1000);
+            assert!(matches!(&errors[..], [error] if error.ends_with(flag)), "{errors:?}");
+        }
     }
 
     #[test]

@@ -48,8 +48,12 @@ impl<'a> FileSelector<'a> {
         let (name, message) =
             if Path::new(name).exists() { (name, None) } else { split_message(name) };
         let path = Path::new(name);
-        let has_extension =
-            type_by_extension(path).is_some() || name.to_ascii_lowercase().ends_with(".json");
+        let has_extension = match name.to_ascii_lowercase().rsplit_once('.') {
+            // Subjects have such names too.
+            Some((_, "avro")) => path.is_file(),
+            Some((_, "json")) => true,
+            Some(_) | None => type_by_extension(path).is_some(),
+        };
         let is_file = has_extension
             || ["bare:", "/", "./", "../"].iter().any(|start| text.starts_with(start));
         is_file.then_some(FileSelector { path, is_bare: bare.is_some(), proto_path, message })

@@ -57,7 +57,7 @@ fn locate_avro(name: &str, directory: &Path) -> Option<PathBuf> {
     let siblings: BTreeSet<_> = entries.flatten().map(|entry| entry.path()).collect();
     let mut found = None;
     for path in siblings {
-        if !path.is_file() || type_by_extension(&path) != Some(SchemaType::Avro) {
+        if !path.is_file() || !path.extension().is_some_and(|it| it.eq_ignore_ascii_case("avsc")) {
             continue;
         }
         let Ok(text) = read(&path) else { continue };
@@ -156,7 +156,7 @@ pub(super) fn read(path: &Path) -> io::Result<String> {
 
 pub(super) fn type_by_extension(path: &Path) -> Option<SchemaType> {
     match path.extension()?.to_ascii_lowercase().to_str()? {
-        "avsc" => Some(SchemaType::Avro),
+        "avsc" | "avro" => Some(SchemaType::Avro),
         "proto" => Some(SchemaType::Protobuf),
         _ => None,
     }

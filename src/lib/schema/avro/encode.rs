@@ -38,6 +38,19 @@ pub(super) fn encode(
     encoder.encode_value(schema.root, &Json::parse_data(json)?, source, 0)
 }
 
+/// Encodes a value of one type, which a schema spells as a default or as plain JSON.
+#[cfg(feature = "cli")]
+pub(super) fn encode_literal(schema: &AvroSchema, id: TypeId, json: &Json) -> Result<Vec<u8>> {
+    let encode_as = |source| {
+        let mut out = Vec::new();
+        let limit = OutputLimit::new(schema.stored.as_bytes(), &out);
+        let scalars = Scalars::Typed;
+        let mut encoder = Encoder { schema, scalars, limit, steps_left: STEPS_MIN, out: &mut out };
+        encoder.encode_value(id, json, source, 0).map(|()| out)
+    };
+    encode_as(Source::Default).or_else(|_| encode_as(Source::Json))
+}
+
 /// Where a value comes from, which decides what its strings mean.
 #[derive(Clone, Copy, PartialEq)]
 enum Source {

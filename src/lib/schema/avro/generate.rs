@@ -22,7 +22,12 @@ impl AvroSchema {
         self.plan_type(self.root, planner)
     }
 
-    fn plan_type(&self, id: TypeId, planner: &mut Planner<'_>) -> Planned {
+    pub(super) fn plan_type(&self, id: TypeId, planner: &mut Planner<'_>) -> Planned {
+        self.plan_hinted(id, None, planner)
+    }
+
+    /// Plans a value without regard to the hints of its own type.
+    pub(super) fn plan_unhinted(&self, id: TypeId, planner: &mut Planner<'_>) -> Planned {
         let number = |planner: &Planner<'_>, domain, encoding| {
             planner.number(domain, encoding).map(Node::Number)
         };
@@ -46,12 +51,13 @@ impl AvroSchema {
             Type::Map(value) => {
                 self.plan_block(id, *value, MAP_KEYS.map(string).into(), planner)?
             }
-            Type::Union(union) => self.plan_union(union, planner)?,
+            Type::Union(union) => self.plan_union(union, None, planner)?,
             Type::Record(_, record) => planner.nested(id, |planner| {
                 let mut nodes = Vec::new();
                 for field in &record.fields {
-                    let node = planner
-                        .field(&field.name, |planner| self.plan_type(field.type_id, planner));
+                    let node = planner.field(&field.name, |planner| {
+                        self.plan_hinted(field.type_id, field.hints.as_deref(), planner)
+                    });
                     nodes.push(node?);
                 }
                 Ok(Node::Sequence(nodes))
@@ -71,12 +77,19 @@ impl AvroSchema {
         })
     }
 
-    fn plan_union(&self, union: &Union, planner: &mut Planner<'_>) -> Planned {
+    /// `hints` apply to each branch but null.
+    pub(super) fn plan_union(
+        &self,
+        union: &Union,
+        hints: Option<&str>,
+        planner: &mut Planner<'_>,
+    ) -> Planned {
         let null = union.by_label.get("null").copied();
         let others = Vec::from_iter((0..union.branches.len()).filter(|at| Some(*at) != null));
         planner.choice(others.len(), null.map(varint), &mut |planner, index| {
             let at = others[index];
-            Ok(Node::Sequence(vec![long(at), self.plan_type(union.branches[at].type_id, planner)?]))
+            let value = self.plan_hinted(union.branches[at].type_id, hints, planner)?;
+            Ok(Node::Sequence(vec![long(at), value]))
         })
     }
 }
@@ -146,7 +159,7 @@ fn varint(value: usize) -> Vec<u8> {
     bytes
 }
 
-fn string(text: &str) -> Vec<u8> {
+pub(super) fn string(text: &str) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_bytes(text.as_bytes(), &mut bytes);
     bytes

@@ -14,6 +14,8 @@ mod defaults;
 mod encode;
 #[cfg(feature = "cli")]
 mod generate;
+#[cfg(feature = "cli")]
+mod hints;
 mod identity;
 mod input;
 mod parse;
@@ -37,6 +39,9 @@ pub(super) struct AvroSchema {
     types: Vec<Type>,
     /// For each of `types`, see [`identity::type_attributes`].
     attributes: Vec<String>,
+    /// The JSON text of the `arg.properties` that steer generated values of a type.
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))]
+    hints: HashMap<TypeId, String>,
     root: TypeId,
     stored: String,
     normalized: String,
@@ -65,6 +70,7 @@ impl AvroSchema {
         Ok(AvroSchema {
             types: parser.types,
             attributes: parser.attributes,
+            hints: parser.hints,
             root,
             stored,
             normalized,
@@ -319,6 +325,9 @@ struct Field {
     /// JSON text. It is checked only when used, because registries hold many schemas with invalid
     /// defaults.
     default: Option<String>,
+    /// Like [`AvroSchema::hints`].
+    #[cfg_attr(not(feature = "cli"), allow(dead_code))]
+    hints: Option<String>,
     /// See [`identity::field_attributes`].
     attributes: String,
 }

@@ -16,12 +16,15 @@ const NAME_BYTES_MAX: usize = 512;
 const TYPES_MAX: usize = 200_000;
 /// Kafka Connect reads such a type as a decimal, with or without a valid `logicalType`.
 const CONNECT_DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
+/// The property with which the schemas of Kafka Connect's Datagen steer their values.
+const HINTS: &str = "arg.properties";
 
 type Result<T> = std::result::Result<T, SchemaError>;
 
 pub(super) struct Parser {
     pub types: Vec<Type>,
     pub attributes: Vec<String>,
+    pub hints: HashMap<TypeId, String>,
     by_name: HashMap<String, TypeId>,
     /// The first type of the current document. A document may redefine the names of earlier ones.
     document_start: TypeId,
@@ -35,6 +38,7 @@ impl Parser {
         Parser {
             types: vec![],
             attributes: vec![],
+            hints: HashMap::new(),
             by_name: HashMap::new(),
             document_start: 0,
             origin: Origin::New,
@@ -75,6 +79,7 @@ impl Parser {
 
     fn push(&mut self, json: &Json, parsed: Type) -> TypeId {
         self.attributes.push(identity::type_attributes(json, &parsed));
+        self.hints.extend(json.get(HINTS).map(|hints| (self.types.len(), hints.to_text())));
         self.types.push(parsed);
         self.types.len() - 1
     }
@@ -183,6 +188,7 @@ impl Parser {
             aliases,
             type_id,
             default: json.get("default").map(Json::to_text),
+            hints: json.get(HINTS).map(Json::to_text),
             attributes,
         })
     }

@@ -29,6 +29,30 @@ pub(in crate::schema) enum Count {
         moment: Moment,
         per_day: i64,
     },
+    Iteration(Iteration),
+    /// 1 with this probability, and otherwise 0.
+    Chance(f64),
+}
+
+/// Counts in strides, and starts again after `span`. Both are negative to count down.
+#[derive(Clone)]
+pub(in crate::schema) struct Iteration {
+    /// Identifies the counter in [`Random`].
+    pub slot: usize,
+    pub start: i128,
+    pub span: i128,
+    /// The distance of the first value from `start`.
+    pub first: i128,
+    pub stride: i128,
+}
+
+impl Iteration {
+    pub fn next(&self, random: &mut Random) -> i64 {
+        let distance = random.counters.entry(self.slot).or_insert(self.first);
+        let value = self.start + *distance;
+        *distance = (*distance + self.stride) % self.span;
+        value as i64
+    }
 }
 
 /// The distance between two possible numbers: `digits × 10^-scale`.
@@ -43,6 +67,7 @@ pub(in crate::schema) enum NumberEncoding {
     Json,
     /// JSON for a `multipleOf`.
     JsonMultiple,
+    AvroBoolean,
     AvroLong,
     AvroFloat,
     AvroDouble,
@@ -134,6 +159,7 @@ impl Number {
                 }
                 self.write_json(count, out);
             }
+            NumberEncoding::AvroBoolean => out.push(u8::from(count != 0)),
             NumberEncoding::AvroLong => write_long(count, out),
             NumberEncoding::AvroFloat => out.extend((self.step.times(count) as f32).to_le_bytes()),
             NumberEncoding::AvroDouble => out.extend(self.step.times(count).to_le_bytes()),
@@ -146,6 +172,8 @@ impl Number {
     fn draw_count(&self, random: &mut Random) -> i64 {
         match &self.count {
             Count::Range(range) => random.rng.i64(range.clone()),
+            Count::Iteration(iteration) => iteration.next(random),
+            Count::Chance(odds) => (random.rng.f64() < *odds).into(),
             Count::RecordNumber { max } => (random.number - 1).rem_euclid(*max) + 1,
             Count::Time { moment, per_day } if *per_day >= DAY_MS => {
                 random.time_ms(*moment).saturating_mul(per_day / DAY_MS)

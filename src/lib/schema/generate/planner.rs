@@ -62,6 +62,11 @@ pub(in crate::schema) struct Planner<'a> {
     enclosing: Vec<usize>,
     optional_depth: usize,
     steps_left: usize,
+    /// How many arrays and maps enclose the value.
+    lists_count: usize,
+    counters_count: usize,
+    /// An error that going without an optional value must not hide.
+    rejection: Option<SchemaError>,
     pools: Pools,
 }
 
@@ -78,12 +83,18 @@ impl Planner<'_> {
             enclosing: Vec::new(),
             optional_depth: 0,
             steps_left: 0,
+            lists_count: 0,
+            counters_count: 0,
+            rejection: None,
             pools: Pools::default(),
         };
         for depth in OPTIONAL_DEPTHS {
             planner.optional_depth = depth;
             planner.steps_left = if depth > 1 { STEPS_MAX } else { REQUIRED_STEPS_MAX };
             let planned = build(&mut planner);
+            if let Some(rejection) = planner.rejection {
+                return Err(rejection);
+            }
             if planner.steps_left > 0 {
                 return planned;
             }
@@ -97,6 +108,18 @@ impl Planner<'_> {
             path if path.is_empty() => SchemaError::new(reason.to_string()),
             path => SchemaError::new(format!("field {}: {reason}", excerpt(&path))),
         }
+    }
+
+    /// Like [`Planner::error`], and makes the whole plan fail.
+    pub fn reject(&mut self, reason: String) -> SchemaError {
+        self.rejection = self.rejection.take().or(Some(self.error(&reason)));
+        self.error(reason)
+    }
+
+    /// Returns a slot for an iteration.
+    pub fn new_counter(&mut self) -> usize {
+        self.counters_count += 1;
+        self.counters_count
     }
 
     /// Counts a node towards the size of the tree.
@@ -202,7 +225,10 @@ impl Planner<'_> {
         let min = (*bounds.start()).max(1).min(max);
         // The size of a value grows exponentially with the depth of its lists.
         let extra = if self.enclosing.len() <= 3 { 2 } else { 1 };
-        let list = match self.optional(is_required, item)? {
+        self.lists_count += 1;
+        let item = self.optional(is_required, item);
+        self.lists_count -= 1;
+        let list = match item? {
             Some(item) => List { item, count: min..=max.min(min + extra), keys, layout },
             None => List { item: Node::literal(""), count: 0..=0, keys, layout },
         };
@@ -287,7 +313,8 @@ impl Planner<'_> {
         let is_key = self.options.distinct_count("").is_some()
             || self.options.distinct_count(&self.path.join(".")).is_some();
         let is_top_id = name.is_own_id() && self.path.len() <= 1 && self.enclosing.len() <= 2;
-        if (is_top_id || is_key && name.is_id()) && allowed.contains(&1) {
+        // The items of a list would all have the same number.
+        if (is_top_id && self.lists_count == 0 || is_key && name.is_id()) && allowed.contains(&1) {
             return Some(Count::RecordNumber { max: *allowed.end() });
         }
 

@@ -1,5 +1,7 @@
 //! The state that the values of one record are drawn from.
 
+use std::collections::BTreeMap;
+
 /// How often an optional field has a value.
 pub(in crate::schema) const OPTIONAL_PERCENT: u8 = 85;
 pub(super) const DAY_SECONDS: i64 = 86_400;
@@ -14,6 +16,8 @@ pub(in crate::schema) struct Random {
     pub optional_percent: u8,
     /// Holds a string until its length is known.
     pub text: String,
+    /// The state of each iteration.
+    pub counters: BTreeMap<usize, i128>,
     now_ms: i64,
 }
 
@@ -35,6 +39,7 @@ impl Random {
             person: 0,
             optional_percent: OPTIONAL_PERCENT,
             text: String::new(),
+            counters: BTreeMap::new(),
             now_ms,
         }
     }

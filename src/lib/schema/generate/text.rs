@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use super::number::Iteration;
 use super::random::{Moment, Random};
 
 /// Repetitions stop past this size.
@@ -28,6 +29,7 @@ pub(in crate::schema) enum Text {
     /// The string of the record's person, plus an offset. Such pools list the same persons.
     Person(Arc<[String]>, usize),
     Integer(RangeInclusive<i64>),
+    Iteration(Iteration),
     Uuid,
     /// A time in UTC, with its `strftime` format.
     Time(Moment, String),
@@ -96,6 +98,9 @@ impl Text {
             Text::Integer(range) => {
                 let number = random.rng.i64(range.clone());
                 write!(out, "{number}").expect("writing to memory cannot fail");
+            }
+            Text::Iteration(iteration) => {
+                write!(out, "{}", iteration.next(random)).expect("writing to memory cannot fail");
             }
             Text::Uuid => append_uuid(random, out),
             Text::Time(moment, format) => {

@@ -138,6 +138,8 @@ impl Service {
             ("records_out", "Records that were written or processed.", &status.records_out),
             ("bytes_out", "Bytes that were written or processed.", &status.bytes_out),
             ("bad_records", "Records that were skipped or set aside.", &status.bad_records),
+            ("losses", "Files whose last lines were gone before they were read.", &status.losses),
+            ("lost_bytes", "Bytes that those files are known to have lost.", &status.lost_bytes),
         ] {
             let samples = vec![(String::new(), counter.get() as f64)];
             page.add(&format!("klog_job_{name}_total"), "counter", help, samples);

@@ -13,11 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::time::{Duration, Instant};
 
-use super::content::{Content, FileId, Stamp, age, now_ns};
+use super::content::{Content, FileId, Stamp, age, is_moved, now_ns};
 use super::generation::{Candidate, Coverage, Generation};
 use super::listing::{Breadth, Known, Listed, Listing, LogName, Scope};
 use super::names::without_compression;
-use super::position::{FirstRun, State};
+use super::order;
+use super::position::State;
 use crate::tools::Reporter;
 
 /// A file that repeats the start of a log under an unrelated name may be a copy that a truncation
@@ -35,7 +36,8 @@ const GONE_COUNT_MAX: usize = 10_000;
 pub(super) struct Catalog {
     pub scope: Scope,
     pub generations: BTreeMap<u64, Generation>,
-    pub first_run: FirstRun,
+    /// See [`FirstRun`](super::position::FirstRun).
+    pub started_ns: i64,
     pub next_number: u64,
     /// The generations whose positions must be stored or deleted.
     pub changed: BTreeSet<u64>,
@@ -64,7 +66,7 @@ impl Catalog {
         Catalog {
             scope,
             generations: BTreeMap::new(),
-            first_run: FirstRun { started_ns: now_ns() },
+            started_ns: now_ns(),
             next_number: 0,
             changed: BTreeSet::new(),
             pending: BTreeSet::new(),
@@ -108,21 +110,28 @@ impl Catalog {
             }
         }
 
-        let missing = self.claim(missing, &mut candidates, Coverage::Whole, &mut taken, reporter);
-        let missing = self.claim(missing, &mut candidates, Coverage::Start, &mut taken, reporter);
+        let missing =
+            self.claim(missing, &mut candidates, Coverage::Whole, &mut taken, reporter)?;
+        let missing =
+            self.claim(missing, &mut candidates, Coverage::Start, &mut taken, reporter)?;
         for number in missing {
             self.give_up(number, reporter);
         }
         candidates.retain(|candidate| is_new(self, &candidate.file));
         let gone = self.numbers(Generation::is_gone);
-        self.claim(gone, &mut candidates, Coverage::Whole, &mut taken, reporter);
+        self.claim(gone, &mut candidates, Coverage::Whole, &mut taken, reporter)?;
 
         let mut moved = self.numbers(|generation| generation.position.state == State::Copy);
         let kept: BTreeSet<&u64> =
             copies.iter().filter(|(id, _)| !taken.contains(id)).map(|(_, number)| number).collect();
         moved.retain(|number| !kept.contains(number));
-        for number in self.claim(moved, &mut candidates, Coverage::Whole, &mut taken, reporter) {
+        for number in self.claim(moved, &mut candidates, Coverage::Whole, &mut taken, reporter)? {
             self.remove(number);
+        }
+        // A naming can reveal generations that are older than the candidates.
+        let positions = self.generations.values().map(|generation| &generation.position);
+        if self.scope.learn(positions.filter(|position| position.state != State::Copy)) {
+            return None;
         }
         let outcome = self.add(candidates, &listing, reporter);
         self.expire();
@@ -136,7 +145,7 @@ impl Catalog {
 
     /// Returns whether to read a file that no generation has.
     fn is_wanted(&self, file: &Listed) -> bool {
-        let is_recent = file.stamp.modified_ns >= self.first_run.started_ns;
+        let is_recent = file.stamp.modified_ns >= self.started_ns;
         file.stamp.bytes > 0
             && file.log.is_some()
             && (file.is_matched || is_recent)
@@ -157,6 +166,7 @@ impl Catalog {
             let id = generation.position.id;
             let Some(file) = listing.get(&id).filter(|file| !taken.contains(&file.id)) else {
                 let is_known = generation.is_gone() || generation.detached_at.is_some();
+                generation.content.take_if(|content| !content.is_held());
                 if generation.is_truncated || !is_known {
                     missing.push(number);
                 }
@@ -181,9 +191,13 @@ impl Catalog {
             }
             match checked {
                 Ok(opened) => opened?,
+                Err(error) if is_moved(&error) => return None,
                 Err(error) => self.report_unreadable(file, &error, reporter),
             }
             taken.insert(id);
+            if is_readable && is_due {
+                self.unreadable.remove(&id);
+            }
             if is_readable && (is_written || is_unread) {
                 self.pending.insert(number);
             }
@@ -225,6 +239,7 @@ impl Catalog {
             Ok(Some((content, head))) => Some(Some(Candidate { file, content, head })),
             Ok(None) if file.is_relevant => None,
             Ok(None) => Some(None),
+            Err(error) if is_moved(&error) => None,
             Err(error) => {
                 self.report_unreadable(&file, &error, reporter);
                 Some(None)
@@ -232,7 +247,8 @@ impl Catalog {
         }
     }
 
-    /// Moves generations to the candidates that hold them. Returns those that none holds.
+    /// Moves generations to the candidates that hold them. Returns those that none holds, or `None`
+    /// if a candidate was renamed.
     fn claim(
         &mut self,
         mut numbers: Vec<u64>,
@@ -240,7 +256,7 @@ impl Catalog {
         coverage: Coverage,
         taken: &mut BTreeSet<FileId>,
         reporter: &dyn Reporter,
-    ) -> Vec<u64> {
+    ) -> Option<Vec<u64>> {
         // A short generation can be the start of a longer one, so the longer one chooses first.
         numbers.sort_by_key(|number| Reverse(self.generations[number].position.fingerprint.offset));
         let mut unplaced = Vec::new();
@@ -266,7 +282,10 @@ impl Catalog {
             let mut found = None;
             for index in indexes {
                 // If the candidate is unreadable, that is reported when it is taken for a new file.
-                let holds = generation.is_in(&mut candidates[index], coverage).unwrap_or(false);
+                let holds = match generation.is_in(&mut candidates[index], coverage) {
+                    Err(error) if is_moved(&error) => return None,
+                    holds => holds.unwrap_or(false),
+                };
                 candidates[index].content.stop_decoding();
                 if holds {
                     found = Some(index);
@@ -274,11 +293,16 @@ impl Catalog {
                 }
             }
             let moved = found.map(|index| generation.move_to(candidates.swap_remove(index)));
-            let Some(Ok(lost_bytes)) = moved else {
-                unplaced.push(number);
-                continue;
+            let lost_bytes = match moved {
+                Some(Ok(lost_bytes)) => lost_bytes,
+                Some(Err(error)) if is_moved(&error) => return None,
+                Some(Err(_)) | None => {
+                    unplaced.push(number);
+                    continue;
+                }
             };
-            if lost_bytes > 0 {
+            if lost_bytes > 0 && self.scope.selects(&generation.position) {
+                count_loss(lost_bytes, reporter);
                 let position = &generation.position;
                 reporter.warn(&format!(
                     "{} lost at least {lost_bytes} bytes, which were written after it was copied \
@@ -292,7 +316,7 @@ impl Catalog {
                 self.pending.insert(number);
             }
         }
-        unplaced
+        Some(unplaced)
     }
 
     /// Handles a generation that no listed file holds.
@@ -308,10 +332,20 @@ impl Catalog {
         let what = format!("{} was {cause}, and no copy was found", position.path);
         let line = position.lines;
         match generation.unread_bytes() {
+            _ if !self.scope.selects(position) => {}
             0 if generation.is_rotated() => {}
-            0 => reporter.warn(&format!("{what}: any lines after line {line} are lost")),
-            unread => reporter
-                .warn(&format!("{what}: at least {unread} bytes after line {line} are lost")),
+            0 => {
+                reporter.warn(&format!("{what}: any lines after line {line} are lost"));
+                // Without a successor, the log has probably ended and was cleaned up.
+                if generation.path.exists() {
+                    count_loss(0, reporter);
+                }
+            }
+            unread => {
+                reporter
+                    .warn(&format!("{what}: at least {unread} bytes after line {line} are lost"));
+                count_loss(unread, reporter);
+            }
         }
         if generation.is_truncated {
             self.remove(number);
@@ -362,6 +396,7 @@ impl Catalog {
             };
             match generation {
                 Ok(generation) => added.push(generation),
+                Err(error) if is_moved(&error) => return None,
                 Err(error) => self.report_unreadable(&file, &error, reporter),
             }
         }
@@ -373,18 +408,12 @@ impl Catalog {
             }
         }
 
-        // If the times are equal, a higher counter is older.
-        added.sort_by_cached_key(|generation| {
-            let position = &generation.position;
-            let counter = without_compression(&position.path).rsplit('.').next();
-            let counter = counter.and_then(|counter| counter.parse::<u16>().ok());
-            let modified_ns = position.stamp.modified_ns;
-            (!generation.is_rotated(), modified_ns, Reverse(counter), position.path.clone())
-        });
+        order::sort(&mut added, self.generations.values());
         for generation in added {
             let number = self.next_number;
             self.next_number += 1;
             self.changed.insert(number);
+            self.unreadable.remove(&generation.position.id);
             if generation.is_followed() {
                 self.pending.insert(number);
             }
@@ -475,6 +504,11 @@ impl Catalog {
         self.changed.insert(number);
     }
 
+    /// Returns how many files could not be read in the latest scan.
+    pub fn unreadable_count(&self) -> usize {
+        self.unreadable.len()
+    }
+
     /// Warns once about a file. It is read when that becomes possible.
     fn report_unreadable(&mut self, file: &Listed, error: &io::Error, reporter: &dyn Reporter) {
         let is_incomplete = error.kind() == ErrorKind::UnexpectedEof;
@@ -488,12 +522,21 @@ impl Catalog {
     }
 }
 
+fn count_loss(bytes_len: u64, reporter: &dyn Reporter) {
+    if let Some(status) = reporter.status() {
+        status.losses.add(1);
+        status.lost_bytes.add(bytes_len);
+    }
+}
+
 /// Opens a generation's file, and verifies it if it was written. Returns `None` if it was renamed.
 fn check(generation: &mut Generation, file: &Listed, is_written: bool) -> io::Result<Option<()>> {
     if is_written && generation.content.as_ref().is_some_and(Content::is_compressed) {
         generation.content = None;
     }
-    if generation.content.is_none() {
+    if let Some(content) = &mut generation.content {
+        content.path.clone_from(&file.path);
+    } else {
         let Some(mut content) = Content::open(&file.path, file.id)? else { return Ok(None) };
         if is_written {
             // Compressed data that is being written says nothing yet.

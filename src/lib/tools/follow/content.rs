@@ -2,18 +2,23 @@
 
 use std::fs::{File, Metadata};
 use std::io::{self, ErrorKind, Read, Seek as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flate2::read::MultiGzDecoder;
 use serde::{Deserialize, Serialize};
 
+use crate::os::sys::{descriptor_limit, has_writer};
 use crate::records::input::InputDecoder;
 
 /// The length of the head of a file, and of the window before a position. It is part of the stored
 /// format.
 pub(super) const WINDOW_BYTES: usize = 4096;
+/// The descriptors that are left for connections and directories.
+const SPARE_DESCRIPTORS: u64 = 256;
 
 /// Identifies a file under any name. The birth time tells a reused inode apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,7 +52,13 @@ impl Stamp {
 
 /// An open file. Positions count decompressed bytes.
 pub(super) struct Content {
-    file: File,
+    /// `None` if descriptors are scarce. Each use then opens the file by its path, and fails with
+    /// [`ErrorKind::NotFound`] if it was renamed.
+    held: Option<Rc<File>>,
+    pub path: PathBuf,
+    id: FileId,
+    /// The stamp up to which the file is known to be on its disk.
+    synced: Option<Stamp>,
     codec: Option<Codec>,
     decoding: Option<Decoding>,
     /// The decompressed size, once it is known.
@@ -71,20 +82,52 @@ impl Content {
     /// Returns `None` if `path` no longer names the file `id`. Fails with
     /// [`ErrorKind::InvalidData`] for a format that has no lines.
     pub fn open(path: &Path, id: FileId) -> io::Result<Option<Content>> {
-        let file = match File::open(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        let file = match open_as(path, id) {
+            Err(error) if is_moved(&error) => return Ok(None),
             opened => opened?,
         };
-        if FileId::of(&file.metadata()?) != id {
-            return Ok(None);
-        }
-        let mut content = Content { file, codec: None, decoding: None, decoded_size: None };
+        // A new descriptor has the lowest free number.
+        let count = u64::from(file.as_raw_fd().unsigned_abs());
+        let is_scarce = descriptor_limit()
+            .is_some_and(|limit| count + SPARE_DESCRIPTORS.min(limit / 2) >= limit);
+        let mut content = Content {
+            held: Some(file),
+            path: path.to_owned(),
+            id,
+            synced: None,
+            codec: None,
+            decoding: None,
+            decoded_size: None,
+        };
         content.codec = match content.head()?[..] {
             [0x1f, 0x8b, 0x08, ..] => Some(Codec::Gzip),
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50, 0x2a, 0x4d, 0x18, ..] => Some(Codec::Zstd),
             _ => None,
         };
+        content.held.take_if(|_| is_scarce);
         Ok(Some(content))
+    }
+
+    /// Returns whether the file stays open, so that it outlasts a rename or a deletion.
+    pub fn is_held(&self) -> bool {
+        self.held.is_some()
+    }
+
+    fn file(&self) -> io::Result<Rc<File>> {
+        self.held.clone().map_or_else(|| open_as(&self.path, self.id), Ok)
+    }
+
+    /// Makes the file durable as of `stamp`, unless it is known to be.
+    pub fn sync(&mut self, stamp: Stamp) -> io::Result<()> {
+        if self.synced.replace(stamp) == Some(stamp) {
+            return Ok(());
+        }
+        self.file()?.sync_data()
+    }
+
+    /// See [`has_writer`].
+    pub fn has_writer(&self) -> Option<bool> {
+        has_writer(&*self.file().ok()?)
     }
 
     /// Fails if the content is another archive, or text in which a byte does not end a line.
@@ -102,16 +145,16 @@ impl Content {
     }
 
     pub fn stamp(&self) -> io::Result<Stamp> {
-        Ok(Stamp::of(&self.file.metadata()?))
+        Ok(Stamp::of(&self.file()?.metadata()?))
     }
 
     pub fn is_deleted(&self) -> bool {
-        self.file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+        self.file().and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
     /// Returns when the file was deleted, unless it was written since.
     pub fn deleted_ns(&self) -> Option<i64> {
-        let metadata = self.file.metadata().ok()?;
+        let metadata = self.file().ok()?.metadata().ok()?;
         let changed_ns = metadata.ctime().checked_mul(1_000_000_000)?;
         let changed_ns = changed_ns.checked_add(metadata.ctime_nsec())?;
         let is_last_change = changed_ns > Stamp::of(&metadata).modified_ns;
@@ -151,10 +194,11 @@ impl Content {
         if let Some(codec) = self.codec {
             return self.decode(codec, start, len, buffer);
         }
+        let file = self.file()?;
         buffer.resize(len, 0);
         let mut filled = 0;
         while filled < len {
-            match self.file.read_at(&mut buffer[filled..], start + filled as u64)? {
+            match file.read_at(&mut buffer[filled..], start + filled as u64)? {
                 0 => break,
                 count => filled += count,
             }
@@ -193,13 +237,26 @@ impl Content {
     }
 
     fn decoder(&self, codec: Codec) -> io::Result<Box<dyn Read>> {
-        let mut file = self.file.try_clone()?;
+        let mut file = self.file()?.try_clone()?;
         file.rewind()?;
         Ok(match codec {
             Codec::Gzip => Box::new(MultiGzDecoder::new(file)),
             Codec::Zstd => Box::new(zstd::Decoder::new(file)?),
         })
     }
+}
+
+fn open_as(path: &Path, id: FileId) -> io::Result<Rc<File>> {
+    let file = File::open(path)?;
+    if FileId::of(&file.metadata()?) != id {
+        return Err(ErrorKind::NotFound.into());
+    }
+    Ok(Rc::new(file))
+}
+
+/// Returns whether a file was renamed or deleted since it was listed.
+pub(super) fn is_moved(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::NotFound
 }
 
 /// Returns the length of the window that ends at `end`.

@@ -26,6 +26,8 @@ pub(super) struct Generation {
     pub detached_at: Option<Instant>,
     /// When the file last grew.
     pub grown_at: Option<Instant>,
+    /// Whether it has grown since it was first read.
+    pub has_grown: bool,
 }
 
 /// An open file that no generation has claimed yet.
@@ -43,6 +45,19 @@ pub(super) enum Coverage {
     Start,
 }
 
+/// What another file is to a generation that has lost its own, judging by names.
+enum Kinship {
+    /// The file that was truncated, or one in its place.
+    Emptied,
+    /// It has taken the generation's path.
+    Replacement,
+    /// It has a name that rotation gives.
+    Rotated,
+    /// It is beside a truncated file, and may be its copy under any name.
+    Neighbour,
+    Stranger,
+}
+
 impl Generation {
     pub fn stored(position: Position) -> Generation {
         Generation {
@@ -52,6 +67,7 @@ impl Generation {
             is_truncated: false,
             detached_at: None,
             grown_at: None,
+            has_grown: false,
         }
     }
 
@@ -113,6 +129,9 @@ impl Generation {
     pub fn relocate(&mut self, file: &Listed) -> bool {
         self.detached_at = None;
         self.path.clone_from(&file.path);
+        if let Some(content) = &mut self.content {
+            content.path.clone_from(&file.path);
+        }
         let was_gone = self.is_gone();
         let position = &mut self.position;
         if was_gone {
@@ -134,35 +153,59 @@ impl Generation {
     /// Returns whether the name and the times of another file let it hold this generation. Content
     /// alone is no proof, because different logs start with the same lines.
     pub fn may_move_to(&self, file: &Listed) -> bool {
-        let Position { origin, path, id, stamp, fingerprint, .. } = &self.position;
-        if self.is_truncated && file.id == *id {
-            return false;
+        let is_long = self.position.fingerprint.size_min() >= WINDOW_BYTES as u64;
+        match self.kinship(file) {
+            Kinship::Emptied | Kinship::Stranger => false,
+            Kinship::Replacement => is_long || self.is_replaced_by_copy(file),
+            Kinship::Rotated => is_long || self.lag_ns(file) <= COPY_LAG_MAX_NS,
+            Kinship::Neighbour => {
+                let born_ns = file.id.born_ns.unwrap_or(file.stamp.modified_ns);
+                born_ns >= self.position.stamp.modified_ns.saturating_sub(SECOND_NS)
+            }
         }
-        let is_long = fingerprint.size_min() >= WINDOW_BYTES as u64;
-        if file.text == *path && (file.text == *origin || self.is_gone()) {
-            // The file was replaced by a copy of itself, or its device has another number.
-            let is_same_inode = id.born_ns.is_none() && file.id.inode == id.inode;
-            let has_same_stamp = file.stamp == *stamp && file.id.inode != id.inode;
-            let is_copy = has_same_stamp || self.is_replaced_by_copy(file);
-            return !self.is_truncated && (is_long || is_same_inode || is_copy);
-        }
-        if self.is_gone() {
-            return false;
-        }
-        // A file that was first seen as `app.log.1` can become `app.log.2.gz`.
-        let is_archive = without_compression(&file.text) != file.text
-            && suffix_origins(origin).iter().any(|log| file.originals.contains(log));
-        if is_archive || file.originals.contains(origin) || file.originals.contains(path) {
-            return is_long || self.lag_ns(file) <= COPY_LAG_MAX_NS;
-        }
-        let born_ns = file.id.born_ns.unwrap_or(file.stamp.modified_ns);
-        let is_made_later = born_ns >= stamp.modified_ns.saturating_sub(SECOND_NS);
-        self.is_truncated && is_made_later && file.path.parent() == self.path.parent()
     }
 
-    /// Returns whether the times of the file that has taken the name rule out a new log. It has
-    /// kept the modification time of an original, or was prepared while the old file existed.
+    fn kinship(&self, file: &Listed) -> Kinship {
+        let Position { origin, path, id, .. } = &self.position;
+        let has_its_place = file.text == *path && (path == origin || self.is_gone());
+        if self.is_truncated && (has_its_place || file.id == *id) {
+            Kinship::Emptied
+        } else if has_its_place {
+            Kinship::Replacement
+        } else if self.is_gone() {
+            Kinship::Stranger
+        } else if self.has_rotated_name(file) {
+            Kinship::Rotated
+        } else if self.is_truncated && file.path.parent() == self.path.parent() {
+            Kinship::Neighbour
+        } else {
+            Kinship::Stranger
+        }
+    }
+
+    fn has_rotated_name(&self, file: &Listed) -> bool {
+        let Position { origin, path, .. } = &self.position;
+        if file.originals.contains(origin) || file.originals.contains(path) {
+            return true;
+        }
+        // A file that was first seen as `app.log.1` can become `app.log.2.gz`.
+        let is_shifted = suffix_origins(origin).iter().any(|log| file.originals.contains(log));
+        // `app.log` can become `app1.log.gz` before its naming is known.
+        let stem = Path::new(origin).with_extension("");
+        let is_numbered = file.text.starts_with(&*stem.to_string_lossy())
+            && file.log.as_ref().is_none_or(|log| log.origin == *origin);
+        without_compression(&file.text) != file.text && (is_shifted || is_numbered)
+    }
+
+    /// Returns whether the file that has taken the name cannot be a new log. Its device has only
+    /// got another number, or it has kept the modification time of an original, or it was prepared
+    /// while the old file existed.
     fn is_replaced_by_copy(&self, file: &Listed) -> bool {
+        let Position { id, stamp, .. } = &self.position;
+        let is_renumbered = id.born_ns.is_none() && file.id.inode == id.inode;
+        if is_renumbered || (file.stamp == *stamp && file.id.inode != id.inode) {
+            return true;
+        }
         let Some(born_ns) = file.id.born_ns else { return false };
         let deleted_ns = self.content.as_ref().and_then(Content::deleted_ns);
         file.stamp.modified_ns < born_ns || deleted_ns.is_some_and(|at_ns| born_ns < at_ns)

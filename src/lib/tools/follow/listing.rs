@@ -2,75 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::fd::BorrowedFd;
-use std::path::{Component, Path, PathBuf};
-use std::{env, fs};
+use std::path::{Path, PathBuf};
 
-use glob::{MatchOptions, Pattern};
+use glob::Pattern;
 
 use super::content::{FileId, Stamp};
-use super::names::{infix_origins, originals, suffix_origins};
+use super::names::{Naming, file_name, infix_origins, originals, suffix_origins};
+use super::pattern::{FilePattern, MATCHING};
+use super::position::Position;
 use crate::os::sys::{DirEvent, DirWatcher};
-use crate::records::ToolError;
 use crate::tools::Reporter;
-
-/// As in a shell, a wildcard does not match a hidden file.
-const MATCHING: MatchOptions = MatchOptions {
-    case_sensitive: true,
-    require_literal_separator: true,
-    require_literal_leading_dot: true,
-};
-
-/// An absolute path with wildcards.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct FilePattern {
-    directory: PathBuf,
-    name: Pattern,
-}
-
-impl FilePattern {
-    /// Parses a pattern. A relative one starts at the current directory.
-    pub fn new(text: &str) -> Result<FilePattern, ToolError> {
-        let invalid = |reason: String| ToolError::invalid(format!("pattern '{text}': {reason}"));
-        if has_alternatives(text) && !Path::new(text).exists() {
-            let hint = "repeat --follow for each alternative, or write [{] for a brace in a name";
-            return Err(invalid("braces are not expanded".to_owned()).hint(hint));
-        }
-        let mut path = PathBuf::new();
-        if !text.starts_with('/') {
-            let current = env::current_dir().map_err(|error| invalid(error.to_string()))?;
-            path.push(Pattern::escape(&current.to_string_lossy()));
-        }
-        path.extend(Path::new(text).components().filter(|part| *part != Component::CurDir));
-        if path.ends_with("**") {
-            path.push("*");
-        }
-        let parse = |part: &Path| {
-            Pattern::new(&part.to_string_lossy()).map_err(|error| invalid(error.msg.to_owned()))
-        };
-        match (path.parent(), path.file_name()) {
-            (Some(directory), Some(name)) if !text.ends_with('/') && !Path::new(text).is_dir() => {
-                parse(directory)?;
-                Ok(FilePattern { directory: directory.to_owned(), name: parse(name.as_ref())? })
-            }
-            _ => Err(invalid("it names a directory".to_owned())
-                .hint(format!("name its files: '{}/*.log'", text.trim_end_matches('/')))),
-        }
-    }
-
-    /// Returns the absolute form.
-    pub fn text(&self) -> String {
-        lossy(&self.directory.join(self.name.as_str()))
-    }
-}
-
-/// Returns whether a shell would expand `{a,b}` or `{1..3}` in the text.
-fn has_alternatives(text: &str) -> bool {
-    let text = text.replace("[{]", "");
-    let groups = text.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
-    groups.map(|(group, _)| group).any(|group| group.contains(',') || group.contains(".."))
-}
 
 /// A regular file.
 #[derive(Clone, Debug)]
@@ -90,7 +34,7 @@ pub(super) struct Listed {
     pub is_relevant: bool,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct LogName {
     /// As the pattern spells it.
     pub name: String,
@@ -124,8 +68,7 @@ impl Known {
     fn origins_by_name(&self) -> BTreeMap<&str, Vec<&str>> {
         let mut by_name: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for origin in &self.origins {
-            let name = origin.rsplit('/').next().unwrap_or_default();
-            by_name.entry(name).or_default().push(origin);
+            by_name.entry(file_name(origin)).or_default().push(origin);
         }
         by_name
     }
@@ -134,6 +77,9 @@ impl Known {
 /// The patterns, and what they expanded to in the latest listing.
 pub(super) struct Scope {
     patterns: Vec<FilePattern>,
+    exclusions: Vec<FilePattern>,
+    /// For each real directory, the namings that rotations have shown there.
+    namings: BTreeMap<PathBuf, BTreeMap<Naming, LogName>>,
     /// The files that this process writes.
     excluded: Vec<FileId>,
     /// For each real directory, its spellings and the patterns of names in it.
@@ -148,9 +94,15 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    pub fn new(patterns: Vec<FilePattern>, excluded: Vec<FileId>) -> Scope {
+    pub fn new(
+        patterns: Vec<FilePattern>,
+        exclusions: Vec<FilePattern>,
+        excluded: Vec<FileId>,
+    ) -> Scope {
         Scope {
             patterns,
+            exclusions,
+            namings: BTreeMap::new(),
             excluded,
             directories: BTreeMap::new(),
             links: BTreeMap::new(),
@@ -159,6 +111,46 @@ impl Scope {
             is_watched: false,
             unreadable: BTreeSet::new(),
         }
+    }
+
+    /// Returns whether the patterns include the log of a position. Those of an earlier run may have
+    /// been wider, or spelled differently.
+    pub fn selects(&self, position: &Position) -> bool {
+        let Position { name, origin, .. } = position;
+        (self.patterns.iter().any(|pattern| pattern.matches(name)) && !self.excludes(name))
+            || self.matched_name(Path::new(origin)).is_some()
+    }
+
+    fn excludes(&self, path: &str) -> bool {
+        self.exclusions.iter().any(|pattern| pattern.matches(path))
+    }
+
+    /// Learns how logs name their generations from where the known ones are. Returns whether the
+    /// next listing may differ.
+    pub fn learn<'a>(&mut self, positions: impl Iterator<Item = &'a Position>) -> bool {
+        let before = std::mem::take(&mut self.namings);
+        let targets: BTreeMap<&String, &PathBuf> =
+            self.links.iter().map(|(target, name)| (name, target)).collect();
+        let mut namings: BTreeMap<PathBuf, BTreeMap<Naming, LogName>> = BTreeMap::new();
+        for position in positions {
+            let Position { name, origin, path, .. } = position;
+            let directory = Path::new(path).parent().unwrap_or(Path::new("/"));
+            let target = targets.get(name).map(|target| lossy(target));
+            let (naming, origin) = match target.filter(|target| target != origin) {
+                Some(target) => (Naming::of_series(file_name(path), file_name(&target)), target),
+                None if path == origin => continue,
+                None => (Naming::of_rename(file_name(origin), file_name(path)), origin.clone()),
+            };
+            if let Some(naming) = naming
+                && self.log_of(Path::new(path), &|_| true).is_none()
+                && self.selects(position)
+            {
+                let log = LogName { name: name.clone(), origin };
+                namings.entry(directory.to_owned()).or_default().insert(naming, log);
+            }
+        }
+        self.namings = namings;
+        self.namings != before
     }
 
     /// Returns a descriptor that is readable while there are events.
@@ -328,7 +320,7 @@ impl Scope {
             let (spelling, _) = patterns.find(|(_, names)| names.matches_with(&name, MATCHING))?;
             Some(lossy(&spelling.join(&*name)))
         };
-        by_pattern().or_else(|| self.links.get(path).cloned())
+        by_pattern().or_else(|| self.links.get(path).cloned()).filter(|name| !self.excludes(name))
     }
 
     /// Returns the log that a file belongs to. A file that matches a pattern is a log of its own,
@@ -339,6 +331,9 @@ impl Scope {
         };
         let name = path.file_name()?.to_string_lossy();
         let own = log_at(path);
+        if own.is_none() && self.excludes(&lossy(path)) {
+            return None;
+        }
         let mut origins = suffix_origins(&name);
         if own.is_none() {
             origins.extend(infix_origins(&name));
@@ -348,7 +343,11 @@ impl Scope {
             let log = log_at(&origin)?;
             (own.is_none() || exists(&origin)).then_some(log)
         });
-        rotated_from.or(own)
+        rotated_from.or(own).or_else(|| {
+            // The longest start comes last.
+            let mut namings = self.namings.get(path.parent()?)?.iter();
+            namings.rfind(|(naming, _)| naming.matches(&name)).map(|(_, log)| log.clone())
+        })
     }
 }
 

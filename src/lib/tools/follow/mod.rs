@@ -4,12 +4,17 @@
 //! [`Follower::take_changes`] in the transaction that holds the consumed records.
 
 mod catalog;
+mod container;
 mod content;
 mod generation;
 mod listing;
 mod names;
+mod order;
+mod pattern;
 mod position;
 mod split;
+mod stored;
+mod tail;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::Metadata;
@@ -18,23 +23,26 @@ use std::os::fd::BorrowedFd;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use memchr::memchr_iter;
+use memchr::{memchr_iter, memrchr};
 
 use super::{Reporter, ToolError, ToolErrorKind};
 use catalog::{Catalog, ScanOutcome};
-use content::{FileId, Stamp, age, window_len};
-use generation::Generation;
-pub use listing::FilePattern;
+pub use container::{ContainerFormat, Malformed, Message, pod_of};
+use content::{FileId, Stamp, age, is_moved, window_len};
 use listing::Scope;
-use position::{FILE_PREFIX, FIRST_RUN_KEY, Fingerprint, Position, decode, encode};
+pub use pattern::FilePattern;
+use position::{Fingerprint, Position};
 pub use split::{Flush, LineSplitter, MULTILINE_IDLE};
+use stored::Keys;
+pub use stored::{Inheritance, Stored};
+use tail::{LAST_LINE_IDLE, Timer};
 
 /// The size of one read, small enough to still be in the cache when it is split.
 const CHUNK_BYTES: usize = 256 << 10;
 /// The limit for one line.
 pub const LINE_BYTES_MAX: usize = 64 << 20;
-/// A rotated file's last line is taken without its newline once the file has not grown this long.
-const LAST_LINE_IDLE: Duration = Duration::from_secs(5);
+/// How much of the start of a file [`Follower::head`] returns.
+const HEAD_BYTES: usize = 1 << 20;
 /// How often to check the files that cause no events.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The least time between two scans.
@@ -44,24 +52,47 @@ const SCAN_GAP_MIN: Duration = Duration::from_millis(10);
 const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const SCAN_INTERVAL_MAX: Duration = Duration::from_secs(10);
 
+/// Which files a [`Follower`] reads, and how much of them.
+#[derive(Clone, Debug, Default)]
+pub struct FollowParams {
+    /// The files to read.
+    pub patterns: Vec<FilePattern>,
+    /// The files to leave out.
+    pub exclusions: Vec<FilePattern>,
+    /// Whether a first run skips the lines that exist.
+    pub starts_at_end: bool,
+    /// Whether to read only the lines that exist. See [`Follower::has_ended`].
+    pub ends: bool,
+}
+
 /// Reads the records of all files that match some patterns, older generations first.
 pub struct Follower {
     catalog: Catalog,
     splitter: LineSplitter,
-    is_first_run_stored: bool,
+    starts_at_end: bool,
+    ends: bool,
+    is_skipping: bool,
+    keys: Keys,
+    has_failed_sync: bool,
     /// The generation at each path, as of the latest scan.
     numbers: BTreeMap<PathBuf, u64>,
     /// The rotated generations that are open, which a program may still write to.
     lingering: Vec<u64>,
     /// The generations of the current pass, each with its file's stamp at the start of the pass.
     pass: VecDeque<(u64, Stamp)>,
-    /// When to read a generation again although it has not grown.
-    timers: BTreeMap<u64, Instant>,
+    timers: BTreeMap<u64, Timer>,
+    /// The length of each generation's end that is no record yet.
+    unfinished: BTreeMap<u64, usize>,
+    /// What to do with the end of the latest chunk.
+    flush: Flush,
+    /// The latest chunk in which the caller has found no record: its generation, end and flush.
+    starved: Option<(u64, u64, Flush)>,
     scan_at: Instant,
     /// The earliest time for the next scan, which limits the share of time spent on scans.
     scan_allowed_at: Instant,
     /// Whether nothing may be read before the next scan.
     awaits_scan: bool,
+    is_scan_complete: bool,
     /// The window before the offset of the pass's first generation, and the bytes after it.
     buffer: Vec<u8>,
     /// The generations that were reported for having only CR between their lines.
@@ -72,6 +103,8 @@ pub struct Follower {
 pub struct Chunk<'a> {
     /// The name that a pattern matched while the bytes were written.
     pub name: &'a str,
+    /// The position of the bytes in the file.
+    pub offset: u64,
     /// The number of the first line, from 1.
     pub line: u64,
     /// The bytes, which may end within a record.
@@ -89,89 +122,53 @@ enum Step {
 
 impl Follower {
     /// Creates a follower that never reads the `excluded` files. Call [`Follower::restore`] next.
-    pub fn new(
-        patterns: Vec<FilePattern>,
-        splitter: LineSplitter,
-        excluded: &[Metadata],
-    ) -> Follower {
-        let scope = Scope::new(patterns, excluded.iter().map(FileId::of).collect());
+    pub fn new(params: FollowParams, splitter: LineSplitter, excluded: &[Metadata]) -> Follower {
+        let FollowParams { patterns, exclusions, starts_at_end, ends } = params;
+        let scope = Scope::new(patterns, exclusions, excluded.iter().map(FileId::of).collect());
         Follower {
             catalog: Catalog::new(scope),
             splitter,
-            is_first_run_stored: false,
+            starts_at_end,
+            ends,
+            is_skipping: false,
+            keys: Keys::default(),
+            has_failed_sync: false,
             numbers: BTreeMap::new(),
             lingering: Vec::new(),
             pass: VecDeque::new(),
             timers: BTreeMap::new(),
+            unfinished: BTreeMap::new(),
+            flush: Flush::Nothing,
+            starved: None,
             scan_at: Instant::now(),
             scan_allowed_at: Instant::now(),
             awaits_scan: true,
+            is_scan_complete: false,
             buffer: Vec::new(),
             with_cr_lines: BTreeSet::new(),
         }
     }
 
-    /// Returns to the stored positions. Open files stay open, because they may have been deleted.
-    pub fn restore(&mut self, entries: &BTreeMap<String, String>) -> Result<(), ToolError> {
-        let catalog = &mut self.catalog;
-        let mut previous = std::mem::take(&mut catalog.generations);
-        catalog.changed.clear();
-        self.is_first_run_stored = false;
-        for (key, text) in entries {
-            if key == FIRST_RUN_KEY {
-                catalog.first_run = decode(key, text)?;
-                self.is_first_run_stored = true;
-                continue;
-            }
-            let number = key.strip_prefix(FILE_PREFIX).and_then(|number| number.parse().ok());
-            let Some(number): Option<u64> = number else {
-                let message = format!("the transactional id belongs to another command ('{key}')");
-                let error = ToolError::new(ToolErrorKind::StateTopic, message);
-                return Err(error.hint("choose another id"));
-            };
-            let mut generation = Generation::stored(decode::<Position>(key, text)?);
-            if let Some(old) = previous.remove(&number)
-                && old.position.id == generation.position.id
-            {
-                generation.content = old.content;
-            }
-            catalog.next_number = catalog.next_number.max(number.saturating_add(1));
-            catalog.generations.insert(number, generation);
-        }
-
-        let ids: BTreeSet<FileId> =
-            catalog.generations.values().map(|generation| generation.position.id).collect();
-        for (number, mut unstored) in previous {
-            let is_deleted = unstored.content.as_ref().is_some_and(|open| open.is_deleted());
-            if unstored.is_followed()
-                && (is_deleted || unstored.detached_at.is_some())
-                && !ids.contains(&unstored.position.id)
-            {
-                unstored.position.lines = 0;
-                unstored.position.fingerprint.rewind();
-                unstored.detached_at = None;
-                catalog.generations.insert(number, unstored);
-                catalog.changed.insert(number);
-            }
-        }
-        self.require_scan();
-        Ok(())
+    /// Returns whether the lines that exist are still being skipped. Until that ends, the positions
+    /// must not be stored, and each chunk goes to [`Follower::skip`].
+    pub fn is_skipping(&self) -> bool {
+        self.is_skipping
     }
 
-    /// Takes the entries to store, or with `None` to delete. If that fails, call
-    /// [`Follower::restore`].
-    pub fn take_changes(&mut self) -> Vec<(String, Option<String>)> {
-        let mut changes = Vec::new();
-        if !self.is_first_run_stored {
-            changes.push((FIRST_RUN_KEY.to_owned(), Some(encode(&self.catalog.first_run))));
-            self.is_first_run_stored = true;
-        }
-        for number in std::mem::take(&mut self.catalog.changed) {
-            let generation = self.catalog.generations.get(&number);
-            let value = generation.map(|generation| encode(&generation.position));
-            changes.push((format!("{FILE_PREFIX}{number}"), value));
-        }
-        changes
+    /// Returns whether a follower that ends has nothing left to read.
+    pub fn has_ended(&self) -> bool {
+        self.ends && self.is_drained() && !self.timers.values().any(|timer| timer.is_awaited)
+    }
+
+    fn is_drained(&self) -> bool {
+        let has_listed_all = self.is_scan_complete && !self.awaits_scan;
+        has_listed_all && self.pass.is_empty() && self.catalog.pending.is_empty()
+    }
+
+    /// Returns how many files have lines that cannot be read.
+    pub fn unreadable_count(&self) -> usize {
+        let is_stuck = |number: &&u64| self.unfinished.contains_key(number);
+        self.catalog.unreadable_count() + self.with_cr_lines.iter().filter(is_stuck).count()
     }
 
     /// Returns whether the latest scan has found no file with content.
@@ -184,18 +181,25 @@ impl Follower {
     pub fn wakeup(&self) -> (Option<BorrowedFd<'_>>, Instant) {
         let mut at = self.scan_at;
         if !self.awaits_scan {
-            at = self.timers.values().fold(at, |at, timer| at.min(*timer));
+            at = self.timers.values().fold(at, |at, timer| at.min(timer.at));
             if !self.catalog.pending.is_empty() {
                 at = Instant::now();
             }
         }
-        (self.catalog.scope.events_fd(), at)
+        (self.catalog.scope.events_fd().filter(|_| !self.ends), at)
     }
 
-    /// Returns the next records, or `None` at the end of a pass over the files.
-    pub fn read(&mut self, reporter: &dyn Reporter) -> Result<Option<Chunk<'_>>, ToolError> {
-        self.take_events();
-        if Instant::now() >= self.scan_at {
+    /// Reads the next [`Follower::chunk`], and returns the number of its generation. Returns `None`
+    /// at the end of a pass over the files.
+    pub fn read(&mut self, reporter: &dyn Reporter) -> Result<Option<u64>, ToolError> {
+        if !self.ends && !self.is_skipping {
+            self.take_events();
+        }
+        let has_its_files =
+            (self.ends || self.is_skipping) && self.is_scan_complete && !self.awaits_scan;
+        if has_its_files {
+            self.scan_at = Instant::now() + SCAN_INTERVAL_MIN;
+        } else if Instant::now() >= self.scan_at {
             self.scan(reporter);
         }
         if self.awaits_scan {
@@ -206,21 +210,20 @@ impl Follower {
         }
 
         while let Some((number, stamp)) = self.pass.front().copied() {
-            if let Some(at) = self.held_until(number) {
-                self.timers.insert(number, at);
+            if let Some(timer) = self.held_until(number).filter(|_| !self.is_skipping) {
+                self.timers.insert(number, timer);
                 self.pass.pop_front();
                 continue;
             }
-            let step = self.step(number, stamp, reporter);
-            let generation = &self.catalog.generations[&number];
-            let step = step.map_err(|error| {
-                let position = &generation.position;
-                let line = position.lines + 1;
-                let message = format!("cannot read {} at line {line}: {error}", position.path);
-                ToolError::new(ToolErrorKind::UnreadableFile, message)
-            })?;
+            let step = match self.step(number, stamp, reporter) {
+                Err(error) if is_moved(&error) => Step::Changed,
+                step => step.map_err(|error| self.unreadable(number, &error))?,
+            };
             match step {
-                Step::Records(flush) => return Ok(Some(self.chunk(number, flush))),
+                Step::Records(flush) => {
+                    self.flush = flush;
+                    return Ok(Some(number));
+                }
                 Step::Drained => self.pass.pop_front(),
                 Step::Changed => {
                     self.require_scan();
@@ -228,7 +231,28 @@ impl Follower {
                 }
             };
         }
+        self.is_skipping &= !self.is_drained();
         Ok(None)
+    }
+
+    fn unreadable(&self, number: u64, error: &io::Error) -> ToolError {
+        let Position { path, lines, .. } = &self.catalog.generations[&number].position;
+        let message = format!("cannot read {path} at line {}: {error}", lines + 1);
+        ToolError::new(ToolErrorKind::UnreadableFile, message)
+    }
+
+    /// Returns the first lines of the generation that was just read, or `None` if its file was
+    /// renamed meanwhile. The chunk must then be read again.
+    pub fn head(&mut self, number: u64) -> Result<Option<Vec<u8>>, ToolError> {
+        let generation = self.catalog.generations.get_mut(&number);
+        let Some(content) = generation.and_then(|it| it.content.as_mut()) else { return Ok(None) };
+        let mut head = Vec::new();
+        match content.read(0, HEAD_BYTES, &mut head) {
+            Err(error) if is_moved(&error) => return Ok(None),
+            read => read.map_err(|error| self.unreadable(number, &error))?,
+        }
+        head.truncate(memrchr(b'\n', &head).map_or(head.len(), |at| at + 1));
+        Ok(Some(head))
     }
 
     /// Returns how much of the current pass is left, as of its start.
@@ -249,12 +273,37 @@ impl Follower {
         *lines += memchr_iter(b'\n', &self.buffer[start..start + len]).count() as u64;
         fingerprint.seek(fingerprint.offset + len as u64, &self.buffer[..start + len]);
         self.catalog.changed.insert(*number);
+        self.unfinished.remove(number);
     }
 
-    fn chunk(&self, number: u64, flush: Flush) -> Chunk<'_> {
+    /// Advances past the complete lines of the latest chunk.
+    pub fn skip(&mut self, number: u64) {
+        let bytes = self.chunk(number).bytes;
+        self.consume(memrchr(b'\n', bytes).map_or(bytes.len(), |at| at + 1));
+    }
+
+    /// Declares that the latest chunk has no complete record, as when a quote spans lines.
+    pub fn wait_for_more(&mut self, number: u64) {
+        let Chunk { offset, bytes, flush, .. } = self.chunk(number);
+        self.starved = Some((number, offset + bytes.len() as u64, flush));
+    }
+
+    /// Returns what [`Follower::read`] has just read.
+    pub fn chunk(&self, number: u64) -> Chunk<'_> {
         let position = &self.catalog.generations[&number].position;
-        let bytes = &self.buffer[window_len(position.fingerprint.offset)..];
-        Chunk { name: &position.name, line: position.lines + 1, bytes, flush }
+        let offset = position.fingerprint.offset;
+        let bytes = &self.buffer[window_len(offset)..];
+        Chunk { name: &position.name, offset, line: position.lines + 1, bytes, flush: self.flush }
+    }
+
+    /// Returns whether the `unread` bytes of a generation are worth giving to the caller.
+    fn has_record(&self, number: u64, unread: &[u8], flush: Flush) -> bool {
+        let end =
+            self.catalog.generations[&number].position.fingerprint.offset + unread.len() as u64;
+        let is_starved = self.starved.is_some_and(|(starved, starved_end, tried)| {
+            starved == number && end <= starved_end && flush <= tried
+        });
+        !is_starved && self.splitter.record_len(unread, flush).is_some()
     }
 
     fn take_events(&mut self) {
@@ -281,6 +330,7 @@ impl Follower {
 
     fn require_scan(&mut self) {
         self.awaits_scan = true;
+        self.starved = None;
         self.scan_at = self.scan_allowed_at;
         self.end_pass();
     }
@@ -308,6 +358,8 @@ impl Follower {
             None => self.scan_allowed_at,
         };
         self.awaits_scan &= outcome.is_none();
+        self.is_scan_complete = outcome == Some(ScanOutcome::Complete);
+        self.unfinished.retain(|number, _| self.catalog.generations.contains_key(number));
 
         self.numbers.clear();
         self.lingering.clear();
@@ -325,7 +377,9 @@ impl Follower {
     fn start_pass(&mut self) {
         let now = Instant::now();
         let mut due = std::mem::take(&mut self.catalog.pending);
-        due.extend(self.timers.extract_if(.., |_, at| *at <= now).map(|(number, _)| number));
+        due.extend(
+            self.timers.extract_if(.., |_, timer| timer.at <= now).map(|(number, _)| number),
+        );
         let mut numbers = due.clone();
         if !due.is_empty() {
             numbers.extend(&self.lingering);
@@ -334,32 +388,22 @@ impl Follower {
         // one is then part of the pass.
         for number in numbers.into_iter().rev() {
             let Some(generation) = self.catalog.generations.get(&number) else { continue };
-            let Some(Ok(stamp)) = generation.content.as_ref().map(|open| open.stamp()) else {
-                continue;
+            let stamp = match generation.content.as_ref().map(|open| open.stamp()) {
+                Some(Ok(stamp)) => stamp,
+                Some(Err(error)) if is_moved(&error) => {
+                    self.catalog.pending.extend(due);
+                    return self.require_scan();
+                }
+                Some(Err(_)) | None => continue,
             };
             let is_due = due.contains(&number) || stamp != generation.position.stamp;
-            if is_due && generation.is_followed() {
+            if is_due
+                && generation.is_followed()
+                && self.catalog.scope.selects(&generation.position)
+            {
                 self.pass.push_front((number, stamp));
             }
         }
-    }
-
-    /// Returns until when a new generation waits for the unfinished last line of an older one. It
-    /// does not wait for a file that is still being written.
-    fn held_until(&self, number: u64) -> Option<Instant> {
-        let position = &self.catalog.generations.get(&number)?.position;
-        if position.fingerprint.offset > 0 {
-            return None;
-        }
-        let precedes = |older: &Generation| {
-            older.position.name == position.name
-                && older.unread_bytes() > 0
-                && older.position.stamp.modified_ns <= position.stamp.modified_ns
-        };
-        let mut timers = self.timers.range(..number);
-        let found =
-            timers.find(|(older, _)| self.catalog.generations.get(*older).is_some_and(precedes));
-        found.map(|(_, at)| *at)
     }
 
     /// Fills the buffer from a generation's offset until it holds a record.
@@ -369,20 +413,33 @@ impl Follower {
             let Some(is_at_end) = self.fill(number, stamp, len)? else { return Ok(Step::Changed) };
             let Position { fingerprint: Fingerprint { offset, .. }, lines, .. } =
                 self.catalog.generations[&number].position;
-            let unread = &self.buffer[window_len(offset)..];
-            // A program that does not append leaves a hole when its file is truncated.
-            let hole_len = unread.iter().take_while(|byte| lines == 0 && **byte == 0).count();
-            if hole_len > 0 {
-                self.consume(hole_len);
+            let (window, unread) = self.buffer.split_at(window_len(offset));
+            let padding_len = match (window.last(), unread) {
+                // The line before this newline was taken without it.
+                (Some(last), [b'\n', ..]) if !b"\n\0".contains(last) => 1,
+                (Some(last), [b'\r', b'\n', ..]) if !b"\n\0".contains(last) => 2,
+                // A program that does not append leaves a hole when its file is truncated.
+                _ => unread.iter().take_while(|byte| lines == 0 && **byte == 0).count(),
+            };
+            if padding_len > 0 {
+                self.consume(padding_len);
                 continue;
             }
+            if is_at_end {
+                // A program that allocates its file in advance has not written these yet.
+                let zeros_len = unread.iter().rev().take_while(|byte| **byte == 0).count();
+                self.buffer.truncate(self.buffer.len() - zeros_len);
+            }
 
+            let unread = &self.buffer[window_len(offset)..];
             let (flush, timer) =
                 if is_at_end { self.flush_of(number, unread) } else { (Flush::Nothing, None) };
-            if self.splitter.record_len(unread, flush).is_some() {
+            // Its lines would all be one last line.
+            let is_unsplit = lines == 0 && has_cr_lines(unread);
+            if !is_unsplit && self.has_record(number, unread, flush) {
                 return Ok(Step::Records(flush));
             }
-            if lines == 0 && has_cr_lines(unread) && !self.with_cr_lines.contains(&number) {
+            if is_unsplit && !self.with_cr_lines.contains(&number) {
                 self.with_cr_lines.insert(number);
                 let path = &self.catalog.generations[&number].position.path;
                 reporter.warn(&format!(
@@ -391,7 +448,7 @@ impl Follower {
                 ));
             }
             if is_at_end {
-                self.on_drained(number, timer);
+                self.on_drained(number, unread.len(), timer);
                 return Ok(Step::Drained);
             }
             if len >= LINE_BYTES_MAX {
@@ -433,6 +490,7 @@ impl Follower {
             generation.grown_at = Some(now.checked_sub(quiet).unwrap_or(now));
         } else if size != generation.position.size {
             generation.grown_at = Some(Instant::now());
+            generation.has_grown = true;
             generation.detached_at = generation.detached_at.and(generation.grown_at);
         }
         if stamp != generation.position.stamp || size != generation.position.size {
@@ -443,45 +501,23 @@ impl Follower {
         Ok(Some(end == size || self.buffer.len() < wanted_len))
     }
 
-    /// Decides what to do with the `unread` end of a generation, and when to decide again.
-    fn flush_of(&self, number: u64, unread: &[u8]) -> (Flush, Option<Instant>) {
-        let generation = &self.catalog.generations[&number];
-        if unread.is_empty() {
-            return (Flush::Nothing, None);
-        }
-        if generation.content.as_ref().is_some_and(|open| open.is_compressed()) {
-            return (Flush::All, None);
-        }
-        let is_superseded = self.catalog.generations.range(number + 1..).any(|(_, newer)| {
-            newer.position.name == generation.position.name
-                && newer.is_followed()
-                && (generation.is_rotated() || !newer.is_rotated())
-        });
-        let now = Instant::now();
-        let grown_at = generation.grown_at.unwrap_or(now);
-        let is_over = is_superseded || generation.is_rotated();
-        let all_at = is_over.then_some(grown_at + LAST_LINE_IDLE);
-        let lines_at = grown_at + MULTILINE_IDLE;
-        if all_at.is_some_and(|at| at <= now) {
-            (Flush::All, None)
-        } else if is_superseded || lines_at <= now {
-            (self.splitter.flush_when_idle(unread), all_at)
-        } else {
-            (Flush::Nothing, Some(lines_at))
-        }
-    }
-
-    fn on_drained(&mut self, number: u64, mut timer: Option<Instant>) {
+    fn on_drained(&mut self, number: u64, unread_len: usize, mut timer: Option<Timer>) {
         let Some(generation) = self.catalog.generations.get_mut(&number) else { return };
         if let Some(content) = &mut generation.content {
             content.stop_decoding();
         }
         if generation.detached_at.is_some() {
-            timer = Some(Instant::now() + POLL_INTERVAL);
+            let is_awaited = timer.is_some_and(|timer| timer.is_awaited);
+            timer = Some(Timer { at: Instant::now() + POLL_INTERVAL, is_awaited });
         }
-        if let Some(timer) = timer {
-            self.timers.insert(number, timer);
-        }
+        match timer {
+            Some(timer) => self.timers.insert(number, timer),
+            None => self.timers.remove(&number),
+        };
+        match unread_len {
+            0 => self.unfinished.remove(&number),
+            len => self.unfinished.insert(number, len),
+        };
         if self.buffer.capacity() > 2 * CHUNK_BYTES {
             self.buffer = Vec::new();
         }

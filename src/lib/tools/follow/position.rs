@@ -17,9 +17,19 @@ pub(super) const FIRST_RUN_KEY: &str = "follow";
 pub(super) const FILE_PREFIX: &str = "file:";
 
 /// When the first run started. A file that was rotated earlier is read only if a pattern matches.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FirstRun {
     pub started_ns: i64,
+    /// `None` belongs to the topic of the next run.
+    pub topic: Option<Destination>,
+}
+
+/// The topic that positions belong to.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Destination {
+    pub name: String,
+    /// `None` if the brokers have no topic ids.
+    pub id: Option<String>,
 }
 
 /// How much of one generation of a log was read. It moves with the content, from file to file.

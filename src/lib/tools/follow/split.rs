@@ -6,6 +6,7 @@ use std::time::Duration;
 use memchr::{memchr, memmem, memrchr};
 use regex::bytes::Regex;
 
+use super::container::{ContainerFormat, Malformed, Message};
 use crate::types::text::bom_len;
 
 /// A group of lines ends when no input has arrived for this long.
@@ -19,10 +20,12 @@ const MULTILINE_BYTES_MAX: usize = 512 << 10;
 pub struct LineSplitter {
     /// Matches the first line of a record.
     pub first_line: Option<Regex>,
+    /// The format that wraps each line.
+    pub container: Option<ContainerFormat>,
 }
 
 /// What to do with the end of the input, where a record may still continue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Flush {
     /// Wait for more input.
     Nothing,
@@ -33,14 +36,24 @@ pub enum Flush {
 }
 
 impl LineSplitter {
+    /// Returns whether a record can have several lines.
+    pub fn joins_lines(&self) -> bool {
+        self.first_line.is_some() || self.container.is_some()
+    }
+
     /// Returns the length of the first record with its newline, or `None` if it is incomplete.
     #[inline]
     pub fn record_len(&self, input: &[u8], flush: Flush) -> Option<usize> {
-        let mut len = line_len(input, flush)?;
-        let Some(first_line) = &self.first_line else { return Some(len) };
-        while let Some(next_len) = line_len(&input[len..], flush) {
-            let next = without_newline(&input[len..len + next_len]);
-            if len + next_len > MULTILINE_BYTES_MAX || first_line.is_match(next) {
+        let whole_line_len = |input| match self.container {
+            Some(format) => format.joined_len(input, flush),
+            None => line_len(input, flush),
+        };
+        let mut len = whole_line_len(input)?;
+        if self.first_line.is_none() {
+            return Some(len);
+        }
+        while let Some(next_len) = whole_line_len(&input[len..]) {
+            if len + next_len > MULTILINE_BYTES_MAX || self.starts_record(&input[len..]) {
                 return Some(len);
             }
             len += next_len;
@@ -53,9 +66,29 @@ impl LineSplitter {
     pub fn flush_when_idle(&self, input: &[u8]) -> Flush {
         let Some(at) = memrchr(b'\n', input) else { return Flush::Nothing };
         let rest = &input[at + 1..];
-        let may_continue = !rest.is_empty()
-            && self.first_line.as_ref().is_some_and(|first_line| !first_line.is_match(rest));
-        if may_continue { Flush::Nothing } else { Flush::Lines }
+        if rest.is_empty() || self.starts_record(rest) { Flush::Lines } else { Flush::Nothing }
+    }
+
+    /// Returns whether the first line of `input` starts a record.
+    fn starts_record(&self, input: &[u8]) -> bool {
+        let Some(first_line) = &self.first_line else { return true };
+        let line = without_newline(&input[..line_len(input, Flush::All).unwrap_or(0)]);
+        match self.container {
+            Some(format) => {
+                format.entry(line).is_some_and(|entry| first_line.is_match(&entry.text))
+            }
+            None => first_line.is_match(line),
+        }
+    }
+
+    /// Returns what a container has written in a record's lines, or `None` for other input.
+    #[inline]
+    pub fn messages<'a>(
+        &self,
+        record: &'a [u8],
+    ) -> Option<Vec<Result<Message<'a>, Malformed<'a>>>> {
+        let continues = |text: &[u8]| self.first_line.as_ref().is_some_and(|it| !it.is_match(text));
+        Some(self.container?.messages(&record[bom_len(record)..], continues))
     }
 
     /// Returns a record without its byte order mark, its last newline and the CR of each CRLF.
@@ -76,7 +109,7 @@ impl LineSplitter {
 }
 
 #[inline]
-fn line_len(input: &[u8], flush: Flush) -> Option<usize> {
+pub(super) fn line_len(input: &[u8], flush: Flush) -> Option<usize> {
     match memchr(b'\n', input) {
         Some(at) => Some(at + 1),
         None => (flush == Flush::All && !input.is_empty()).then_some(input.len()),
@@ -84,7 +117,7 @@ fn line_len(input: &[u8], flush: Flush) -> Option<usize> {
 }
 
 #[inline]
-fn without_newline(line: &[u8]) -> &[u8] {
+pub(super) fn without_newline(line: &[u8]) -> &[u8] {
     match line {
         [text @ .., b'\r', b'\n'] | [text @ .., b'\n'] => text,
         text => text,

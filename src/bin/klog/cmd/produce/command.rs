@@ -1,6 +1,5 @@
 //! The arguments and help of `klog produce`.
 
-use std::convert::Infallible;
 use std::path::PathBuf;
 
 use encoding_rs::Encoding;
@@ -83,22 +82,25 @@ pub struct ProduceArgs {
     /// Also reads the JSON output of kcat, rpk, kaf and kafkactl.
     #[arg(short = 'J', long)]
     pub json_lines: bool,
-    /// Read values from json, csv or tsv
+    /// Read values from json, csv, tsv, cri or docker
     ///
     /// Each JSON document, or element of a top-level array, becomes one compact value. Each row
     /// becomes a JSON object of strings, named by the header. A document or row is limited to 64
-    /// MiB and 512 levels of nesting.
+    /// MiB and 512 levels of nesting. cri and docker are the logs of containers: klog joins split
+    /// lines, takes their timestamps, and adds the header 'stream'.
     #[arg(long, value_name = "TYPE")]
     pub input: Option<InputType>,
     /// Column names of CSV or TSV without a header
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', hide_short_help = true)]
     pub columns: Option<Vec<String>>,
+    /// Skip N lines at the start of CSV or TSV
+    #[arg(long, value_name = "N", hide_short_help = true)]
+    pub skip_lines: Option<usize>,
     /// Encoding of the input [default: utf-8]
     ///
     /// For example windows-1252, which Excel uses for CSV, or shift_jis. A byte order mark
     /// overrides it.
     #[arg(long, value_name = "NAME", value_parser = parse_encoding, hide_short_help = true)]
-    #[arg(conflicts_with = "follow")]
     pub encoding: Option<&'static Encoding>,
     #[command(flatten)]
     pub traffic: TrafficArgs,
@@ -111,7 +113,7 @@ pub struct ProduceArgs {
     /// Edit each record with a jq expression
     ///
     /// As in 'klog topic copy', for example '.key = .value.id | .value.source = "test"'. It runs
-    /// before the record is encoded with a schema. A name that seems to be misspelled is an error,
+    /// before the record is encoded with a schema, and sees the headers of -H and --follow. A name that seems to be misspelled is an error,
     /// unless a ? follows it.
     #[arg(long, value_name = "EXPR", hide_short_help = true)]
     pub map: Option<String>,
@@ -122,7 +124,8 @@ pub struct ProduceArgs {
     pub key_field: Option<String>,
     /// With --input, take the timestamp from this field
     ///
-    /// Accepts RFC 3339, a date such as 14.12.2026 10:30, or epoch seconds or milliseconds.
+    /// Accepts RFC 3339, a date such as 14.12.2026 10:30, or a time since 1970 in seconds,
+    /// milliseconds, microseconds or nanoseconds.
     #[arg(long, value_name = "FIELD", value_parser = args::non_empty, hide_short_help = true)]
     pub timestamp_field: Option<String>,
     /// With --input, copy this field to a header (repeatable)
@@ -234,6 +237,9 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "P[:RF]", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "", value_parser = parse_create)]
     pub create: Option<CreateSpec>,
+    /// Lets the topic of a seed grow as if this run had created it.
+    #[arg(long, hide = true)]
+    pub grow_if_empty: bool,
     /// Save failed records to FILE as JSON lines
     ///
     /// Each has its file, line and the reason. An existing FILE is replaced. If the run may not
@@ -266,6 +272,8 @@ pub enum InputType {
     Json,
     Csv,
     Tsv,
+    Cri,
+    Docker,
 }
 
 const PARTITIONERS: [&str; 6] =
@@ -347,7 +355,13 @@ pub fn command() -> Subcommand {
 }
 
 /// Parses `NAME=VALUE`. `NAME` alone has a null value, and `NAME=` an empty one.
-fn parse_header(text: &str) -> Result<HeaderArg, Infallible> {
+fn parse_header(text: &str) -> Result<HeaderArg, Failure> {
+    if let (Some((name, value)), false) = (text.split_once(':'), text.contains('=')) {
+        return Err(Failure::usage(format!(
+            "invalid -H '{text}': '=' separates the name from the value"
+        ))
+        .hint(format!("write -H '{name}={}'", value.trim_start())));
+    }
     let (name, value) =
         text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
     Ok((name.into(), value.map(Vec::from)))
@@ -389,9 +403,9 @@ mod tests {
     #[test]
     fn header_distinguishes_null_from_empty() {
         let bytes = |text: &str| text.as_bytes().to_vec();
-        assert_eq!(parse_header("a=b=c"), Ok((bytes("a"), Some(bytes("b=c")))));
-        assert_eq!(parse_header("a="), Ok((bytes("a"), Some(bytes("")))));
-        assert_eq!(parse_header("a"), Ok((bytes("a"), None)));
+        assert_eq!(parse_header("a=b=c").unwrap(), (bytes("a"), Some(bytes("b=c"))));
+        assert_eq!(parse_header("a=").unwrap(), (bytes("a"), Some(bytes(""))));
+        assert_eq!(parse_header("a").unwrap(), (bytes("a"), None));
     }
 
     #[test]

@@ -59,6 +59,11 @@ impl<'a> Delivery<'a> {
             rejected: RejectedRecords::default(),
         };
         delivery.open_topic()?;
+        if let (Some(index), true) =
+            (delivery.fixed, options.grows_if_empty && options.partition.is_none())
+        {
+            delivery.targets.grow_if_empty(index)?;
+        }
         if let Some(target) = delivery.fixed_target()
             && options.may_have_keys()
             && target.writer().partitions_count() > 1
@@ -235,8 +240,11 @@ fn new_job<'a>(
         Some(txn) => Guarantee::Transactional(txn.id.clone()),
     };
     let on_delivery = Arc::new(move |report: &DeliveryReport| tracker.on_delivery(report));
-    match Job::new(session.endpoint(), JobParams { guarantee, follows, on_delivery }, &session.out)
-    {
+    match Job::new(
+        session.endpoint(),
+        JobParams { guarantee, follows: options.is_service(), on_delivery },
+        &session.out,
+    ) {
         Err(error) if follows => {
             Err(error.context("cannot use transactions, which --follow needs"))
         }

@@ -1,22 +1,30 @@
 //! `produce --follow`: commits the lines of files together with their positions.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use klog::client::Header;
 use klog::internal::os::sys::raise_descriptor_limit;
-use klog::internal::tools::follow::Follower;
+use klog::internal::tools::follow::{Follower, Stored, pod_of};
 use klog::internal::tools::write::job::replicas_of;
 use klog::internal::tools::{CancellationToken, ToolError};
 
+use super::file_reader::FileReader;
+use super::inherit::inherit;
 use super::multiline::{TextFeeder, millis_until};
 use super::options::Options;
 use super::sink::Sink;
 use super::tracker::DeliveryTracker;
+use crate::error::{Code, Failure};
+use crate::output::report::count_of;
 use crate::output::{STATUS, stream_metadata};
 use crate::session::Session;
 
-const FILE_HEADER: &[u8] = b"file";
+const FILE_HEADER: &str = "file";
+const POD_HEADERS: [&str; 3] = ["namespace", "pod", "container"];
+/// More readers than this are dropped, because most are then of files that are gone.
+const READERS_MAX: usize = 10_000;
 /// The least time from one pass over the files to the next, which limits the rate of commits.
 const PASS_INTERVAL_MIN: Duration = Duration::from_millis(50);
 /// How long a transaction stays open while there is a backlog. Each commit drains the pipeline.
@@ -24,17 +32,17 @@ const TRANSACTION_TIME: Duration = Duration::from_millis(500);
 /// With `--rate`, a record waits at most this long for later ones.
 const PACED_TRANSACTION_TIME: Duration = Duration::from_millis(100);
 
-/// Ships lines until a signal arrives, and adds their size to `bytes`.
-pub fn ship(
+/// Ships lines until a signal arrives, or those that exist, and adds their size to `bytes`.
+pub fn ship<'s>(
     session: &Session,
     options: &Options,
-    sink: &mut Sink<'_>,
+    sink: &mut Sink<'s>,
     tracker: &DeliveryTracker,
     shutdown: &CancellationToken,
     bytes: &mut u64,
 ) -> anyhow::Result<()> {
     let id = options.txn.as_ref().map_or("", |txn| txn.id.as_str());
-    // Every followed file stays open.
+    // A file that stays open can be read after its deletion.
     raise_descriptor_limit();
     // Reading what this process writes would never end.
     let mut outputs = Vec::new();
@@ -50,16 +58,19 @@ pub fn ship(
         shutdown,
         feeder: TextFeeder::new(sink, tracker, shutdown, 0, session.out),
         follower: Follower::new(options.follow.clone(), options.splitter.clone(), &outputs),
+        readers: BTreeMap::new(),
+        has_committed: false,
         commit_at: None,
         committed_bytes: 0,
         behind_since: None,
     };
     let result = shipper.run(sink);
     *bytes += shipper.committed_bytes;
-    result
+    result?;
+    Ok(shipper.finish()?)
 }
 
-struct Shipper<'a> {
+struct Shipper<'a, 's> {
     session: &'a Session,
     options: &'a Options,
     id: &'a str,
@@ -67,6 +78,9 @@ struct Shipper<'a> {
     shutdown: &'a CancellationToken,
     feeder: TextFeeder<'a>,
     follower: Follower,
+    /// By the number of the generation.
+    readers: BTreeMap<u64, FileReader<'s>>,
+    has_committed: bool,
     /// When the lines that were read must be committed.
     commit_at: Option<Instant>,
     committed_bytes: u64,
@@ -74,9 +88,9 @@ struct Shipper<'a> {
     behind_since: Option<Instant>,
 }
 
-impl Shipper<'_> {
+impl<'s> Shipper<'_, 's> {
     /// Resumes from the stored positions after each failure that can pass.
-    fn run(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
+    fn run(&mut self, sink: &mut Sink<'s>) -> anyhow::Result<()> {
         let mut result = self.attempt(sink);
         while let Err(error) = result {
             sink.delivery.recover(error)?;
@@ -89,26 +103,66 @@ impl Shipper<'_> {
     }
 
     /// Ships with one producer, until it fails or a signal arrives.
-    fn attempt(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
-        let entries = sink.delivery.job.load_progress(self.replication_factor()?)?;
-        self.follower.restore(&entries)?;
+    fn attempt(&mut self, sink: &mut Sink<'s>) -> anyhow::Result<()> {
+        let (session, out) = (self.session, self.session.out);
+        let target = sink.delivery.fixed_target().expect("--follow has a topic");
+        let topic = session
+            .block_on(session.client.topic(target.name(), false))
+            .map_err(ToolError::from)?;
+        // The positions belong to this topic, and not to a later one of its name.
+        target.writer().pin(topic.id);
+        // With the topic's replication factor, the positions survive what the records survive.
+        let entries = sink.delivery.job.load_progress(replicas_of(&topic))?;
+        let mut stored = Stored::read(&entries, &topic)?;
+        if stored.is_recreated() {
+            out.warn(format!(
+                "topic '{}' was deleted and created again, so the files are shipped anew",
+                topic.name
+            ));
+        }
+        if self.options.has_derived_id && !self.has_committed {
+            inherit(session, &self.follower, &topic, sink.delivery.job.progress(), &mut stored)?;
+        }
+        if self.feeder.records == 0 {
+            let verb = if stored.is_new() { "starting" } else { "resuming" };
+            out.info_once(format!("{verb} with transactional id '{}'", self.id));
+        }
+        self.follower.restore(stored);
+        self.readers.clear();
         self.commit_at = None;
         self.feeder.bytes = self.committed_bytes;
-        if self.feeder.records == 0 {
-            let verb = if entries.is_empty() { "starting" } else { "resuming" };
-            self.session.out.info_once(format!("{verb} with transactional id '{}'", self.id));
-        }
         self.ship(sink)
     }
 
-    /// Returns that of the topic, so that the positions survive what the records survive.
-    fn replication_factor(&self) -> Result<Option<i16>, ToolError> {
-        let Some(topic) = &self.options.topic else { return Ok(None) };
-        let info = self.session.block_on(self.session.client.topic(topic, false))?;
-        Ok(replicas_of(&info))
+    /// Names what was not shipped, and fails unless a later run will ship it.
+    fn finish(&self) -> Result<(), Failure> {
+        for (path, len) in self.follower.unfinished() {
+            let bytes = count_of(len as u64, "byte");
+            self.session.out.info(format!(
+                "{path}: the last {bytes} will be sent when their record is complete"
+            ));
+        }
+        let problems = [
+            (STATUS.losses.get(), "lost lines"),
+            (self.follower.unreadable_count() as u64, "could not be read"),
+        ];
+        let found = problems.iter().filter(|(count, _)| *count > 0);
+        let found = Vec::from_iter(
+            found.map(|(count, what)| format!("{} {what}", count_of(*count, "file"))),
+        );
+        if !found.is_empty() {
+            let message =
+                format!("{}, as reported above; the other lines were shipped", found.join(" and "));
+            return Err(Failure::failed(Code::NotStored, message));
+        }
+        if self.options.follow.ends && !self.follower.has_ended() {
+            return Err(Failure::interrupted("interrupted before the end of the files")
+                .hint("run the same command again to resume"));
+        }
+        Ok(())
     }
 
-    fn ship(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
+    fn ship(&mut self, sink: &mut Sink<'s>) -> anyhow::Result<()> {
         let mut next_pass_at = Instant::now();
         let mut has_seen_files = false;
         while !self.shutdown.is_cancelled() {
@@ -126,6 +180,12 @@ impl Shipper<'_> {
             }
 
             self.commit(sink)?;
+            if self.follower.has_ended() {
+                if self.follower.has_no_files() {
+                    self.session.out.info("no matching file has any lines");
+                }
+                break;
+            }
             if !has_seen_files && self.follower.has_no_files() {
                 self.session.out.info("no matching file has any lines yet; waiting");
             }
@@ -139,11 +199,27 @@ impl Shipper<'_> {
     }
 
     /// Sends some records of one file. Returns `false` if the pass over the files has ended.
-    fn send_chunk(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<bool> {
+    fn send_chunk(&mut self, sink: &mut Sink<'s>) -> anyhow::Result<bool> {
         if self.commit_at.is_none() && sink.has_rate() && sink.pace(self.shutdown)? {
             return Ok(true);
         }
-        let Some(chunk) = self.follower.read(&self.session.out)? else { return Ok(false) };
+        let Some(number) = self.follower.read(&self.session.out)? else { return Ok(false) };
+        if self.follower.is_skipping() {
+            self.follower.skip(number);
+            return Ok(true);
+        }
+        if self.readers.len() > READERS_MAX {
+            self.readers.clear();
+        }
+        let reader = match self.readers.entry(number) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) if self.options.has_cells() || self.options.encoding.is_some() => {
+                let Some(head) = self.follower.head(number)? else { return Ok(true) };
+                entry.insert(FileReader::new(sink, &head, &self.follower.chunk(number))?)
+            }
+            Entry::Vacant(_) => &mut FileReader::default(),
+        };
+        let chunk = self.follower.chunk(number);
         let time = if sink.has_rate() { PACED_TRANSACTION_TIME } else { TRANSACTION_TIME };
         let commit_at = *self.commit_at.get_or_insert_with(|| Instant::now() + time);
         // A rejected line must find the transaction open.
@@ -151,21 +227,25 @@ impl Shipper<'_> {
 
         self.tracker.start_file(self.feeder.records + 1, chunk.name.to_owned());
         self.feeder.start_at(chunk.line);
-        let header = [Header { key: FILE_HEADER, value: Some(chunk.name.as_bytes()) }];
-        let is_overridden = self.options.headers.iter().any(|(name, _)| name == FILE_HEADER);
-        let headers = if is_overridden { &[][..] } else { &header[..] };
-        let len = self.feeder.feed(sink, chunk.bytes, chunk.flush, headers, Some(commit_at))?;
-        self.follower.consume(len);
+        let headers = headers_of(self.options, chunk.name);
+        match reader.feed(&mut self.feeder, sink, &chunk, &headers, Some(commit_at))? {
+            0 if !self.feeder.is_delayed => self.follower.wait_for_more(number),
+            len => self.follower.consume(len),
+        }
         Ok(true)
     }
 
-    fn commit(&mut self, sink: &mut Sink<'_>) -> anyhow::Result<()> {
+    fn commit(&mut self, sink: &mut Sink<'s>) -> anyhow::Result<()> {
         self.commit_at = None;
-        for (key, value) in self.follower.take_changes() {
+        if self.follower.is_skipping() {
+            return Ok(());
+        }
+        for (key, value) in self.follower.take_changes(&self.session.out) {
             sink.delivery.job.put(&key, value.as_deref())?;
         }
         sink.delivery.commit()?;
         self.committed_bytes = self.feeder.bytes;
+        self.has_committed = true;
         Ok(())
     }
 
@@ -182,4 +262,14 @@ impl Shipper<'_> {
         let behind = self.behind_since.map_or(Duration::ZERO, |since| since.elapsed());
         STATUS.lag_ms.set(u64::try_from(behind.as_millis()).unwrap_or(u64::MAX));
     }
+}
+
+/// Returns the headers that the path of a file gives, unless `-H` sets them.
+fn headers_of<'h>(options: &Options, path: &'h str) -> Vec<Header<'h>> {
+    let pod = options.splitter.container.and_then(|_| pod_of(path));
+    let of_pod = POD_HEADERS.into_iter().zip(pod.into_iter().flatten());
+    let all = [(FILE_HEADER, path)].into_iter().chain(of_pod);
+    all.filter(|(name, _)| !options.headers.iter().any(|(set, _)| set == name.as_bytes()))
+        .map(|(name, value)| Header { key: name.as_bytes(), value: Some(value.as_bytes()) })
+        .collect()
 }

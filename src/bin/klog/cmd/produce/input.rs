@@ -216,7 +216,7 @@ fn read_source(
     if let Some(encoding) = options.encoding {
         source.set_encoding(encoding);
     }
-    if options.splitter.first_line.is_some() {
+    if options.splitter.joins_lines() {
         return read_multiline(source, sink, tracker, stats, out);
     }
     let mut progress = out.progress("produced", source.length(), Unit::Bytes);
@@ -300,7 +300,7 @@ fn read_source(
     Ok(None)
 }
 
-/// Like [`read_source`], for `--multiline`.
+/// Like [`read_source`], for `--multiline` and the logs of containers.
 fn read_multiline(
     source: &mut Source<'_>,
     sink: &mut Sink<'_>,

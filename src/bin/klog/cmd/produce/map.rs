@@ -1,5 +1,6 @@
 //! `produce --where` and `--map`: selects and edits each record before it is encoded.
 
+use klog::client::Header;
 use klog::internal::records::input::{ParseStep, RecordParser};
 use klog::internal::records::record::{
     BatchMetadata, HeaderView, InputRecord, LogOffsets, RecordView,
@@ -32,7 +33,7 @@ impl<'a> RecordMapper<'a> {
         while !self.worker.has_found_names() {
             let consumed = match parser.step(input, false) {
                 Ok(ParseStep::Record(record, consumed)) => {
-                    let headers = headers_of(&record);
+                    let headers = headers_of(self.options, &record, &[]);
                     self.worker.survey(&view_of(self.options, &record, &headers));
                     consumed
                 }
@@ -44,12 +45,14 @@ impl<'a> RecordMapper<'a> {
         self.worker.verify_names("the first records of the input")
     }
 
-    /// Returns the records that replace `record`, or why it cannot be edited.
+    /// Returns the records that replace `record`, or why it cannot be edited. They have the headers of
+    /// `-H` and the `extra` ones.
     pub fn apply(
         &mut self,
         record: &InputRecord<'_>,
+        extra: &[Header<'_>],
     ) -> Result<Vec<InputRecord<'static>>, PipelineError> {
-        let headers = headers_of(record);
+        let headers = headers_of(self.options, record, extra);
         let edited = self.worker.map(&view_of(self.options, record, &headers))?;
         let with_topic =
             |edited| InputRecord { topic: record.topic.clone(), ..edited }.into_owned();
@@ -57,12 +60,17 @@ impl<'a> RecordMapper<'a> {
     }
 }
 
-fn headers_of<'r>(record: &'r InputRecord<'_>) -> Vec<HeaderView<'r>> {
-    record
-        .headers
-        .iter()
-        .map(|(name, value)| HeaderView { name, value: value.as_deref() })
-        .collect()
+fn headers_of<'r>(
+    options: &'r Options,
+    record: &'r InputRecord<'_>,
+    extra: &[Header<'r>],
+) -> Vec<HeaderView<'r>> {
+    let own =
+        record.headers.iter().map(|(name, value)| HeaderView { name, value: value.as_deref() });
+    let common =
+        options.headers.iter().map(|(name, value)| HeaderView { name, value: value.as_deref() });
+    let extra = extra.iter().map(|header| HeaderView { name: header.key, value: header.value });
+    own.chain(common).chain(extra).collect()
 }
 
 fn view_of<'r>(

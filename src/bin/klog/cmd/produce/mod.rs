@@ -7,9 +7,11 @@ mod command;
 mod delivery;
 mod encoding;
 mod failed_file;
+mod file_reader;
 mod follow;
 mod follow_args;
 mod generate;
+mod inherit;
 mod input;
 mod map;
 mod multiline;
@@ -87,16 +89,13 @@ fn run(args: ProduceArgs, ctx: &Context) -> anyhow::Result<()> {
         Some(topic) => format!("producing to {topic}"),
         None => "producing".to_owned(),
     };
-    service.run(options.follows(), &activity, ctx.out, || produce(&options, ctx))
+    service.run(options.is_service(), &activity, ctx.out, || produce(&options, ctx))
 }
 
 fn produce(options: &Options, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let config = client_config(options, ctx)?;
     generate::check_schema_files(options)?;
-    for warning in options.warnings() {
-        out.info(warning);
-    }
 
     let acks = config.client.producer.acks;
     let session = Session::open_parallel(config)?;

@@ -12,7 +12,7 @@ use klog::internal::records::input::{
 };
 use klog::internal::records::output::OutputFormat;
 use klog::internal::schema::Scalars;
-use klog::internal::tools::follow::{FilePattern, LineSplitter};
+use klog::internal::tools::follow::{ContainerFormat, FollowParams, LineSplitter};
 use klog::internal::tools::read::pipeline::{Decodings, Expression, Map, OnError, Pipeline};
 use klog::internal::tools::write::target::{CreateSpec, OnExpired};
 use klog::types::{PartitionIndex, TopicName, WallMs};
@@ -28,13 +28,16 @@ pub struct Options {
     /// `None` if each record names its topic.
     pub topic: Option<TopicName>,
     pub input: Input,
-    /// The patterns of `--follow`, which replace the input.
-    pub follow: Vec<FilePattern>,
+    /// The files of `--follow`, which replace the input.
+    pub follow: FollowParams,
+    /// Whether `--follow` has derived its transactional id from the patterns.
+    pub has_derived_id: bool,
     pub progress_topic: Option<TopicName>,
     pub splitter: LineSplitter,
     pub framing: Framing,
     pub encoding: Option<&'static Encoding>,
     pub columns: Option<Vec<String>>,
+    pub skipped_lines: usize,
     pub traffic: Traffic,
     /// `--where` and `--map`.
     pub pipeline: Option<Pipeline>,
@@ -58,6 +61,7 @@ pub struct Options {
     pub expired: OnExpired,
     pub rate: Option<f64>,
     pub create: Option<CreateSpec>,
+    pub grows_if_empty: bool,
     pub txn: Option<TxnOptions>,
     pub failed: Option<PathBuf>,
     pub report: Option<OutputFormat>,
@@ -101,7 +105,12 @@ pub struct TxnOptions {
 
 impl Options {
     pub fn follows(&self) -> bool {
-        !self.follow.is_empty()
+        !self.follow.patterns.is_empty()
+    }
+
+    /// Returns whether `--follow` runs until a signal.
+    pub fn is_service(&self) -> bool {
+        self.follows() && !self.follow.ends
     }
 
     /// Returns whether the input is CSV or TSV.
@@ -116,18 +125,6 @@ impl Options {
 
     pub fn may_have_keys(&self) -> bool {
         self.key.is_some() || !matches!(self.framing, Framing::Lines { key: None } | Framing::Whole)
-    }
-
-    /// Returns warnings about flags that are valid but probably mistaken.
-    pub fn warnings(&self) -> impl Iterator<Item = String> {
-        self.headers.iter().filter(|(_, value)| value.is_none()).filter_map(|(name, _)| {
-            let (name, value) = str::from_utf8(name).ok()?.split_once(':')?;
-            Some(format!(
-                "-H '{name}:{value}' is a header name with a null value; did you mean -H \
-                 '{name}={}'?",
-                value.trim_start()
-            ))
-        })
     }
 
     /// `json` is the global `--json` flag.
@@ -148,14 +145,21 @@ impl Options {
             )
             .into());
         }
-        if args.columns.is_some() && !matches!(framing, Framing::Csv(_) | Framing::Tsv(_)) {
-            return Err(Failure::usage("--columns requires --input csv or tsv").into());
+        let table_flags = given(&[
+            ("--columns", args.columns.is_some()),
+            ("--skip-lines", args.skip_lines.is_some()),
+        ]);
+        if let (Some(flag), false) =
+            (table_flags.first(), matches!(framing, Framing::Csv(_) | Framing::Tsv(_)))
+        {
+            return Err(Failure::usage(format!("{flag} requires --input csv or tsv")).into());
         }
+        let container = container(&args)?;
         let traffic = Traffic::new(&args, &framing)?;
 
         let input = input(&args)?;
         check_outputs(&args, &input, json)?;
-        args.following.check(&framing, topic.as_ref())?;
+        args.following.check(&framing, args.encoding, topic.as_ref())?;
         let txn = txn(&args, topic.as_ref())?;
         Ok(Options {
             topic,
@@ -169,9 +173,10 @@ impl Options {
             allows_ambiguous: args.allow_ambiguous,
             expired: on_expired(&args),
             txn,
-            follow: args.following.follow,
+            follow: args.following.params(),
+            has_derived_id: args.txn.is_none(),
             progress_topic: args.following.progress_topic,
-            splitter: LineSplitter { first_line: args.following.multiline },
+            splitter: LineSplitter { first_line: args.following.multiline, container },
             key_schema: args.key_schema,
             value_schema: args.value_schema,
             registry: args.registry,
@@ -185,7 +190,9 @@ impl Options {
             pipeline,
             encoding: args.encoding,
             columns: args.columns,
+            skipped_lines: args.skip_lines.unwrap_or(0),
             create: args.create,
+            grows_if_empty: args.grow_if_empty,
             failed: args.failed,
             report,
             tee: args.tee.then(|| args.delimiter.unwrap_or_else(|| b"\n".to_vec())),
@@ -339,6 +346,7 @@ fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
         (Some(InputType::Csv), _) => Framing::Csv(fields),
         (Some(InputType::Tsv), _) => Framing::Tsv(fields),
         (Some(InputType::Json), _) => Framing::Json(fields),
+        (Some(InputType::Cri | InputType::Docker), _) => Framing::Lines { key: None },
         (None, _) if fields.paths().next().is_some() => {
             let failure =
                 Failure::usage("--key-field, --timestamp-field and --header-field require --input");
@@ -352,6 +360,29 @@ fn framing(args: &ProduceArgs) -> Result<Framing, Failure> {
             (key, Some(record)) => Framing::Delimited(Delimited { record, key }),
         },
     })
+}
+
+fn container(args: &ProduceArgs) -> Result<Option<ContainerFormat>, Failure> {
+    let format = match args.input {
+        Some(InputType::Cri) => ContainerFormat::Cri,
+        Some(InputType::Docker) => ContainerFormat::Docker,
+        Some(InputType::Json | InputType::Csv | InputType::Tsv) | None => return Ok(None),
+    };
+    if field_mapping(args).paths().next().is_some() {
+        let message =
+            "--key-field, --timestamp-field and --header-field do not read container logs";
+        return Err(Failure::usage(message).hint("use --map, as in --map '.key = .value.id'"));
+    }
+    let traffic = &args.traffic;
+    let flags = [
+        ("--count", traffic.count.is_some()),
+        ("--speed", traffic.speed.is_some()),
+        ("--loop", traffic.repeats),
+    ];
+    match given(&flags).first() {
+        Some(flag) => Err(Failure::usage(format!("cannot use {flag} with --input cri or docker"))),
+        None => Ok(Some(format)),
+    }
 }
 
 fn locale(args: &ProduceArgs, framing: &Framing) -> Result<CellLocale, Failure> {

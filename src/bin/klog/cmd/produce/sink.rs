@@ -111,6 +111,7 @@ impl<'a> Sink<'a> {
         TableSchema {
             columns: self.value_schema.as_ref().map(Schema::columns).unwrap_or_default(),
             names: self.options.columns.clone(),
+            skipped_lines: self.options.skipped_lines,
             locale: self.options.locale.clone(),
             allows_ambiguous: self.options.allows_ambiguous,
         }
@@ -144,11 +145,11 @@ impl<'a> Sink<'a> {
     ) -> anyhow::Result<()> {
         self.delivery.job.begin()?;
         let origin = origin_of(parsed, input, number);
-        match self.mapper.as_mut().map(|mapper| mapper.apply(parsed)) {
+        match self.mapper.as_mut().map(|mapper| mapper.apply(parsed, extra)) {
             None => self.send(parsed, extra, origin)?,
             Some(Ok(records)) => {
                 for record in &records {
-                    self.send(record, extra, origin)?;
+                    self.send(record, &[], origin)?;
                 }
             }
             Some(Err(error)) if error.kind.is_bad_record() => {
@@ -345,13 +346,14 @@ fn headers_of<'r>(
     parsed: &'r InputRecord<'_>,
     extra: &'r [Header<'r>],
 ) -> Cow<'r, [Header<'r>]> {
-    if parsed.headers.is_empty() && options.headers.is_empty() {
+    // The mapper has added them.
+    let common = if options.pipeline.is_some() { &[][..] } else { &options.headers };
+    if parsed.headers.is_empty() && common.is_empty() {
         return Cow::Borrowed(extra);
     }
     let own =
         parsed.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
-    let common =
-        options.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
+    let common = common.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
     let all = own.chain(common).chain(extra.iter().copied());
     Cow::Owned(all.filter(|header| !encoder.replaces(header)).collect())
 }

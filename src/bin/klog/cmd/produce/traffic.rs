@@ -46,7 +46,7 @@ impl Traffic {
             return Err(Failure::usage(message).hint("save the input in a file first"));
         }
         let is_schema = |file: &&PathBuf| {
-            file.extension().is_some_and(|extension| extension == "avsc" || extension == "proto")
+            matches!(file.extension().and_then(|it| it.to_str()), Some("avsc" | "avro" | "proto"))
         };
         if flags.generate
             && let Some(schema) = files.iter().find(is_schema)

@@ -4,12 +4,12 @@
 //! shared topic, a killed run's open transaction hides the commits of all others until it ends. A
 //! topic that the user names may be shared all the same, so its keys start with their owner.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use siphasher::sip::SipHasher;
 
 use super::{Guarantee, Job};
-use crate::client::{ClientError, ErrorCode, Isolation, NewRecord, TopicInfo, TopicWriter};
+use crate::client::{ClientError, ErrorCode, Isolation, NewRecord, TopicInfo, TopicWriter, Topics};
 use crate::records::error::Context as _;
 use crate::tools::admin::state_topics::{LEDGER_PREFIX, PROGRESS_PREFIX};
 use crate::tools::admin::topic_config::policy_of;
@@ -69,7 +69,7 @@ impl ProgressStore {
 
     fn named(owner: &str, default: TopicName, topic: Option<&TopicName>) -> ProgressStore {
         let topic = topic.filter(|topic| **topic != default);
-        let quoted = owner.replace('\\', "\\\\").replace('"', "\\\"");
+        let quoted = escaped(owner);
         let partition = PartitionIndex::new(0).expect("not negative");
         ProgressStore {
             transactional_id: owner.to_owned(),
@@ -99,6 +99,41 @@ impl ProgressStore {
             return Ok(Entries::new());
         }
         self.read(to, None, reporter)
+    }
+
+    /// Returns the stores of the other transactional ids that consist of `start` and as many hex
+    /// digits as this one. They are in their default topics, or in the topic that the user has named.
+    pub fn siblings(
+        &self,
+        start: &str,
+        to: Endpoint<'_>,
+        reporter: &dyn Reporter,
+    ) -> Result<Vec<ProgressStore>, ToolError> {
+        let digits_len = self.transactional_id.len().saturating_sub(start.len());
+        let id_in = |name: &str, prefix: &str| {
+            let digits = name.strip_prefix(prefix)?.get(..digits_len)?;
+            let id = format!("{start}{digits}");
+            digits.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some(id)
+        };
+        let mut stores = Vec::new();
+        let topic_prefix = format!("{PROGRESS_PREFIX}{}", plain(start));
+        for topic in to.wait(to.client.metadata(Topics::All))?.topics.keys() {
+            let store =
+                id_in(topic.as_str(), &topic_prefix).map(|id| ProgressStore::new(&id, None));
+            stores.extend(store.filter(|store| store.topic() == topic));
+        }
+        if !self.key_prefix.is_empty() {
+            let key_prefix = format!("{NAMED_KEY_PREFIX}{}", escaped(start));
+            let all = ProgressStore {
+                key_prefix: String::new(),
+                ..ProgressStore::new("", Some(self.topic()))
+            };
+            let keys = all.peek(to, reporter)?.into_keys();
+            let ids = BTreeSet::from_iter(keys.filter_map(|key| id_in(&key, &key_prefix)));
+            stores.extend(ids.iter().map(|id| ProgressStore::new(id, Some(self.topic()))));
+        }
+        stores.retain(|store| store.transactional_id != self.transactional_id);
+        Ok(stores)
     }
 
     fn exists(&self, to: Endpoint<'_>) -> Result<bool, ToolError> {
@@ -313,11 +348,20 @@ pub fn replicas_of(topic: &TopicInfo) -> Option<i16> {
     counts.min().and_then(|count| i16::try_from(count).ok()).filter(|count| *count > 0)
 }
 
+fn escaped(owner: &str) -> String {
+    owner.replace('\\', "\\\\").replace('"', "\\\"")
+}
+
+/// Returns a name with only the characters that the default topics have.
+fn plain(id: &str) -> String {
+    // Kafka takes '.' and '_' in a topic's name for the same character.
+    id.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).collect()
+}
+
 /// Returns the default topic of a transactional id. Stored progress depends on the result.
 fn topic_of(id: &str) -> TopicName {
-    // Kafka takes '.' and '_' in a topic's name for the same character.
-    let plain = |c: char| if c.is_ascii_alphanumeric() { c } else { '-' };
-    let mut name: String = id.chars().take(NAME_CHARS_MAX).map(plain).collect();
+    let mut name = plain(id);
+    name.truncate(NAME_CHARS_MAX);
     if name != id {
         name = format!("{name}.{:016x}", SipHasher::new().hash(id.as_bytes()));
     }

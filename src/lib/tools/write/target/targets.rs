@@ -86,6 +86,16 @@ impl<'a> Targets<'a> {
         }
     }
 
+    /// Lets a topic that has never had a record grow like one that this run has created.
+    pub fn grow_if_empty(&mut self, index: usize) -> Result<(), ToolError> {
+        let topic = &mut self.targets[index].topic;
+        let info = self.endpoint.wait(self.endpoint.client.topic(&topic.name, false))?;
+        if self.endpoint.is_unwritten(&info)? {
+            self.growable.insert(info.name, None);
+        }
+        Ok(())
+    }
+
     /// Returns the index of a topic that a record names, and opens it if necessary.
     pub fn find(&mut self, producer: &Producer, topic: &str) -> Result<usize, ToolError> {
         if let Some(index) = self.indexes.get(topic) {

@@ -1,0 +1,110 @@
+//! `produce --follow` on tables, other encodings, and the logs of containers.
+
+use std::fs;
+use std::io::Write as _;
+use std::time::{Duration, SystemTime};
+
+use crate::support::Node;
+use crate::support::cli::ok_words;
+use crate::support::shipper::Shipper;
+
+#[test]
+fn each_table_keeps_its_header_across_runs() {
+    let node = Node::start();
+    let flags = "--follow *.csv --input csv --encoding windows-1252 --key-field id";
+    let mut shipper = Shipper::new(node.address(), "t", flags);
+    let mut writer = shipper.writer("a.csv");
+    writer.write_all(b"# export\r\nid;name\r\n1;Ren\xe9\r\n2;\"two\r\n").unwrap();
+    assert_eq!(shipper.run_once(""), Some(0));
+    writer.write_all(b"lines\"\r\n").unwrap();
+    assert_eq!(shipper.run_once(""), Some(0));
+    shipper.append("b.csv", "\u{feff}city,id\nKöln,3\n");
+    assert_eq!(shipper.run_once(""), Some(0));
+    let expected =
+        r#"1{"id":"1","name":"René"}2{"id":"2","name":"two\r\nlines"}3{"city":"Köln","id":"3"}"#;
+    assert_eq!(shipper.records("%k%s"), expected);
+
+    shipper.append("c.csv", "name,city\nann,rome\n");
+    assert_eq!(shipper.run_once(""), Some(1));
+    shipper.wait_for_stderr("c.csv: no column 'id'");
+}
+
+#[test]
+fn line_in_another_encoding_is_a_bad_record() {
+    let node = Node::start();
+    let mut shipper =
+        Shipper::new(node.address(), "t", "--follow a.log --encoding shift_jis --failed bad");
+    shipper.append("a.log", b"\x93\xfa\n\x93\n\x96\x7b\n");
+    assert_eq!(shipper.run_once(""), Some(1));
+    assert_eq!(shipper.records("%s|"), "日|本|");
+    shipper.wait_for_stderr("a.log: line 2, record 2: not valid Shift_JIS");
+}
+
+#[test]
+fn map_sees_the_added_headers() {
+    let node = Node::start();
+    let map = r#"--map .key=.headers.env+(.headers.file|split("/")|last)"#;
+    let mut shipper = Shipper::new(node.address(), "t", &format!("--follow a.log -H env=x {map}"));
+    shipper.append("a.log", "1\n");
+    assert_eq!(shipper.run_once(""), Some(0));
+    assert_eq!(shipper.records("%k,%h{%k,}"), "xa.log,env,file,");
+}
+
+#[test]
+fn docker_log_on_stdin_is_joined() {
+    let node = Node::start();
+    let line = |text: &str| {
+        format!("{{\"log\":\"{text}\",\"stream\":\"stderr\",\"time\":\"2001-01-01T00:00:00Z\"}}\n")
+    };
+    let input = ["1 fai", r"led\n", r" at a\n", r"2\n"].map(line).concat();
+    ok_words(&node, r"produce t --input docker --multiline ^\d", &input);
+    let expected = "978307200000,stream=stderr,1 failed\n at a|978307200000,stream=stderr,2|";
+    assert_eq!(ok_words(&node, "consume t -e -f %T,%h,%s|", ""), expected);
+}
+
+/// The kubelet compresses a file one rotation later, and gives it the time of that.
+#[test]
+fn daemon_set_ships_the_files_of_the_kubelet_in_order() {
+    let node = Node::start();
+    let manifest: serde_yaml::Value =
+        serde_yaml::from_str(include_str!("../../../examples/daemonset.yaml")).unwrap();
+    let container = &manifest["spec"]["template"]["spec"]["containers"][0];
+    let words = container["args"].as_sequence().unwrap().iter().map(|word| word.as_str().unwrap());
+    let words =
+        Vec::from_iter(words).join(" ").replace("/var/log/", "").replace("$(NODE_NAME)", "n1");
+    let flags = words.strip_prefix("produce logs ").unwrap().replace("0.0.0.0:9400", "127.0.0.1:0");
+    let mut shipper = Shipper::new(node.address(), "logs", &flags);
+
+    let start = SystemTime::now() + Duration::from_secs(60);
+    let write = |shipper: &Shipper, name: &str, number: u64| {
+        let time = "2001-01-01T00:00:00.123456789Z";
+        shipper.append(name, format!("{time} stdout P line\n{time} stdout F {number}\n"));
+        shipper.writer(name).set_modified(start + Duration::from_secs(2 * number)).unwrap();
+    };
+    let (app, own) = ("pods/shop_web-1_0f3c/app", "pods/logging_klog-x_77aa/klog");
+    fs::create_dir(shipper.path("klog")).unwrap();
+    for directory in [app, own] {
+        fs::create_dir_all(shipper.path(directory)).unwrap();
+        write(&shipper, &format!("{directory}/0.log"), 0);
+    }
+    assert_eq!(shipper.run_once(""), Some(0));
+    let (live, rotated) =
+        (format!("{app}/0.log"), |number| format!("{app}/0.log.20270101-00000{number}"));
+    for number in 0..4 {
+        if number > 0 {
+            shipper.compress(&rotated(number - 1));
+            let compressed = shipper.writer(&format!("{}.gz", rotated(number - 1)));
+            compressed.set_modified(start + Duration::from_secs(2 * number + 1)).unwrap();
+        }
+        shipper.rename(&live, &rotated(number));
+        write(&shipper, &live, number + 1);
+    }
+    assert_eq!(shipper.run_once(""), Some(0));
+    assert_eq!(shipper.records("%s|"), "line0|line1|line2|line3|line4|");
+    let file = shipper.path(&live).canonicalize().unwrap();
+    let headers = format!(
+        "stream=stdout,node=n1,file={},namespace=shop,pod=web-1,container=app",
+        file.display()
+    );
+    assert_eq!(shipper.records("%k,%T,%h|"), format!("web-1,978307200123,{headers}|").repeat(5));
+}
