@@ -52,6 +52,46 @@ fn hole_in_a_segment_is_filled_without_a_reboot() {
 }
 
 #[test]
+fn offset_of_the_first_batch_is_restored() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let mut segment = killed_after_three_writes(&data);
+    segment[5] = 0xff;
+    fs::write(data.join(SEGMENT), segment).unwrap();
+    let expected = "0first 1second 2third ";
+    assert_eq!(log(&["dump", "-f", "%o%s "], &data), (true, expected.to_owned()));
+    check(&Node::open(&data, &[]), &["consume", "t", "-e", "-f", "%o%s "], expected);
+}
+
+#[test]
+fn journal_is_found_from_any_path_of_a_partition() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    killed_after_three_writes(&data);
+    fs::write(data.join(SEGMENT), "").unwrap();
+    std::os::unix::fs::symlink(data.join("t-0"), dir.path().join("link")).unwrap();
+    for path in [".", "00000000000000000000.log", "../../link"] {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_klog"));
+        let output =
+            command.args(["log", "dump", "-f", "%s ", path]).current_dir(data.join("t-0")).output();
+        assert_eq!(output.unwrap().stdout, b"first second third ", "{path}");
+    }
+}
+
+#[test]
+fn verify_reports_a_gap_before_the_journal() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let mut node = Node::open(&data, &[]);
+    ok(&node, &["produce", "t"], b"flushed");
+    node.stop();
+    killed_after_three_writes(&data);
+    fs::write(data.join(SEGMENT), "").unwrap();
+    let (is_ok, printed) = log(&["verify"], &data);
+    assert!(!is_ok && printed.contains("from offset 0 are missing"), "{printed}");
+}
+
+#[test]
 fn dump_reads_an_interrupted_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");

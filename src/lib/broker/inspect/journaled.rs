@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::Partition;
 use super::scan::{FoundBatch, Piece, scan};
+use crate::protocol::records::BatchView;
 
 impl Partition {
     /// Calls `visit` for each part of the segments, in order, until it breaks. It also gets the file,
@@ -26,7 +27,7 @@ impl Partition {
     }
 
     /// Like [`Partition::scan`]. `visit` also learns whether a batch is from the journal.
-    fn scan_with_sources(
+    pub(super) fn scan_with_sources(
         &self,
         mut visit: impl FnMut(&Path, io::Result<&Piece<'_>>, bool) -> ControlFlow<()>,
     ) -> ControlFlow<()> {
@@ -60,6 +61,18 @@ impl Partition {
                     return visit(path, Ok(piece), false);
                 };
                 let header = batch.header();
+                // The checksum of a batch does not cover its offset.
+                let is_original = |it: &BatchView<'_>| {
+                    it.header().base_offset == segment.base && it.header().crc == header.crc
+                };
+                if position == 0
+                    && header.base_offset != segment.base
+                    && let Some(view) = journaled.next_if(is_original)
+                {
+                    end = view.header().last_offset().saturating_add(1);
+                    last_place.1 = header.total_len() as u64;
+                    return visit(path, Ok(&Piece::Batch(FoundBatch { position, view })), true);
+                }
                 // Compaction removes batches from closed segments, and they must not return.
                 let is_lacking = |offset| offset < header.base_offset;
                 while let Some(view) = journaled.next_if(|it| is_lacking(it.header().last_offset()))

@@ -74,9 +74,10 @@ pub fn partitions(path: &Path) -> io::Result<Vec<Partition>> {
     let mut journal = JournalContents::read(&data)?;
     for found in &mut found {
         // The journal continues only the last segment.
-        let has_last =
-            partition(&found.dir)?.is_some_and(|it| it.segments.last() == found.segments.last());
-        if has_last && let Some(tp) = partition_of(&found.dir) {
+        let last_base = |it: &Partition| it.segments.last().map(|segment| segment.base);
+        let has_last = partition(&found.dir)?.is_some_and(|it| last_base(&it) == last_base(found));
+        let tp = absolute_paths(&found.dir).iter().find_map(|dir| partition_of(dir));
+        if has_last && let Some(tp) = tp {
             found.journaled = Arc::new(journal.take_tail(&tp)?);
         }
     }

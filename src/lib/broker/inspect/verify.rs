@@ -137,8 +137,18 @@ pub fn verify(partition: &Partition) -> io::Result<Verified> {
 fn verify_with_journal(partition: &Partition) -> io::Result<Verified> {
     let mut verified = Verified::default();
     let mut outcome = Ok(());
-    partition.scan(|path, piece| match piece {
+    let _ = partition.scan_with_sources(|path, piece, is_journaled| match piece {
         Ok(piece) => {
+            let start = partition.segments.first().map_or(0, |first| first.base);
+            let end = verified.offsets.map_or(start, |(_, last)| last.saturating_add(1));
+            if is_journaled
+                && let Piece::Batch(batch) = piece
+                && batch.header().base_offset > end
+                && partition.journaled.continues_from(batch.header().base_offset) > Some(end)
+            {
+                let what = format!("the records from offset {end} are missing, so a node will not recover the journal's later ones; save them with 'klog log dump'");
+                verified.report(path, batch.position, what);
+            }
             verified.add(path, piece);
             ControlFlow::Continue(())
         }

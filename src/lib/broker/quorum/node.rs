@@ -1,6 +1,7 @@
 //! One node of the quorum. Drives the `raft` crate's `RawNode`, persists its state and emits its
 //! outputs.
 
+mod changes;
 mod divergence;
 mod newcomer;
 mod proposals;
@@ -11,9 +12,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use raft::eraftpb::{
-    ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState, Entry, MessageType, Snapshot,
-};
+use raft::eraftpb::{ConfState, Entry, MessageType, Snapshot};
 use raft::{ProgressState, RawNode, SnapshotStatus, StateRole};
 
 use super::message::{change_of, node_of, raft_id_of};
@@ -24,6 +23,7 @@ use super::{Divergence, Message, NotLeader, Output, Progress, QuorumConfig, Raft
 use crate::host::simulated::probes::PlantedBug;
 use crate::os::Disk;
 use crate::types::{BrokerId, CollectMap as _, limits};
+use changes::{kind_from_wire, to_conf_change};
 use reports::Reports;
 use startup::StartupWait;
 
@@ -986,28 +986,4 @@ fn raw_node_config(config: &QuorumConfig, applied: u64) -> raft::Config {
 
 fn is_from_leader(kind: MessageType) -> bool {
     matches!(kind, MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot)
-}
-
-fn kind_to_wire(kind: ConfChangeType) -> i8 {
-    match kind {
-        ConfChangeType::AddLearnerNode => 0,
-        ConfChangeType::AddNode => 1,
-        ConfChangeType::RemoveNode => 2,
-    }
-}
-
-fn kind_from_wire(kind: i8) -> ConfChangeType {
-    match kind {
-        0 => ConfChangeType::AddLearnerNode,
-        1 => ConfChangeType::AddNode,
-        _ => ConfChangeType::RemoveNode,
-    }
-}
-
-fn to_conf_change(kind: ConfChangeType, node: BrokerId) -> ConfChangeV2 {
-    let mut single = ConfChangeSingle { node_id: raft_id_of(node), ..Default::default() };
-    single.set_change_type(kind);
-    let mut change = ConfChangeV2::default();
-    change.set_changes(vec![single].into());
-    change
 }

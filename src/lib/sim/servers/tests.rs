@@ -16,14 +16,14 @@ const DEFAULT_SEEDS: Range<u64> = 0..12;
 /// Each bug, the invariant that it must violate, and a seed that finds it.
 const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
     (PlantedBug::UnfencedProposal, Invariant::SameMetadata, 2 << 32 | 175),
-    (PlantedBug::SilentConnectionKept, Invariant::Liveness, 10),
-    (PlantedBug::HandoverMissed, Invariant::Containment, 2 << 32 | 174),
-    (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 214),
-    (PlantedBug::GroupLogNotReplayed, Invariant::GroupOwnership, 75),
-    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 9 << 32 | 86),
+    (PlantedBug::SilentConnectionKept, Invariant::Liveness, 2 << 32 | 10),
+    (PlantedBug::HandoverMissed, Invariant::Containment, 7 << 32 | 174),
+    (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 4 << 32 | 214),
+    (PlantedBug::GroupLogNotReplayed, Invariant::GroupOwnership, 4 << 32 | 75),
+    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 5 << 32 | 86),
     (PlantedBug::CommitConfirmedEarly, Invariant::CommittedState, 0),
-    (PlantedBug::UncommittedLogServed, Invariant::Atomicity, 67),
-    (PlantedBug::TrimNotStored, Invariant::Trim, 52),
+    (PlantedBug::UncommittedLogServed, Invariant::Atomicity, 39 << 32 | 67),
+    (PlantedBug::TrimNotStored, Invariant::Trim, 2 << 32 | 52),
     (PlantedBug::AcknowledgedBeforeSync, Invariant::CommittedReads, 69),
     (PlantedBug::JournalRetiredEarly, Invariant::CommittedReads, 120),
 ];

@@ -137,6 +137,34 @@ impl Tail {
         self.runs().flat_map(|(_, batches)| split_batches(batches).flatten())
     }
 
+    /// Returns the log end offset that a run continues, if its first batch has this base offset.
+    pub(crate) fn continues_from(&self, base_offset: i64) -> Option<i64> {
+        let first_offset =
+            |batches| Some(split_batches(batches).next()?.ok()?.header().base_offset);
+        self.runs()
+            .find(|(_, batches)| first_offset(batches) == Some(base_offset))
+            .map(|(from, _)| from)
+    }
+
+    /// Corrects the offset of the active segment's first batch. No checksum covers it, and a higher
+    /// one looks like a gap, after which the log would seem to have the journal's records.
+    pub(super) fn restore_first_offset(&self, dir: &Path) -> io::Result<()> {
+        const OFFSET_BYTES: usize = size_of::<i64>();
+        let bases = files_of(FileKind::Log, dir).map_err(io::Error::other)?;
+        let Some(base) = bases.into_iter().max() else { return Ok(()) };
+        let first = self.batches().find(|batch| batch.header().base_offset == base.get());
+        let Some(first) = first else { return Ok(()) };
+
+        let segment = File::options().read(true).write(true).open(FileKind::Log.path(dir, base))?;
+        let mut stored = vec![0; first.bytes().len()];
+        segment.read_exact_at(&mut stored, 0)?;
+        let (offset, rest) = first.bytes().split_at(OFFSET_BYTES);
+        if stored.ends_with(rest) && !stored.starts_with(offset) {
+            segment.write_all_at(offset, 0)?;
+        }
+        Ok(())
+    }
+
     /// Starts a run that continues a log at `from`.
     fn begin_run(&mut self, from: Offset) {
         if !self.0.is_empty() {

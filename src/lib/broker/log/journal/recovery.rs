@@ -85,6 +85,8 @@ fn hand_out(data: &DataDir, contents: &JournalContents) -> Result<(), DataDirErr
             None => write_partition_metadata(&dir, *topic_id)
                 .map_err(|error| dir_io_at(&dir)(io::Error::other(error)))?,
         }
+        // Opening the log handles a segment that is short or cannot be read.
+        let _ = tail.restore_first_offset(&dir);
         let temporary = path.with_extension("tmp");
         let result = fs::write(&temporary, &tail.0);
         written.push((temporary, path));

@@ -9,7 +9,8 @@ use raft::eraftpb::ConfChangeType;
 
 use super::super::layout::{WireChange, encode};
 use super::super::{MembershipChange, MembershipChangeError, NotLeader, Proposed};
-use super::{Quorum, kind_to_wire, to_conf_change};
+use super::Quorum;
+use super::changes::{kind_to_wire, to_conf_change};
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
 use crate::os::Disk;

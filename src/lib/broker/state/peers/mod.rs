@@ -566,6 +566,8 @@ impl Peers {
         while let Some((address, _)) =
             self.address(to).ok().filter(|(_, now)| Arc::ptr_eq(now, &called))
         {
+            // If this process is paused during the attempt, its result says nothing about later.
+            let dialed_at = Instant::now();
             let mut dialed = self.dial_persistent(&address, to).await;
             if dialed.is_err()
                 && let Some((moved_to, moved)) = self.dial_caller(to, &address).await
@@ -586,7 +588,7 @@ impl Peers {
             if let Some(known) = self.known().get_mut(&to) {
                 known.last_error = dialed.as_ref().err().map(PeerError::to_string);
                 if dialed.as_ref().is_err_and(PeerError::is_connection_refused) {
-                    known.refused_at = Some(Instant::now());
+                    known.refused_at = Some(dialed_at);
                 }
             }
 

@@ -98,40 +98,68 @@ async fn produce_while_syncs_fail(world: Arc<World>) {
     }
 }
 
+/// No flush retires the journal, and leaders stay where they are.
+fn plan_of_truncation() -> Plan {
+    short_session()
+        .with("auto.leader.rebalance.enable", false)
+        .with("log.flush.offset.checkpoint.interval.ms", 3_600_000)
+}
+
+/// Has a leader sync three records that no other node gets, and then truncate them. Returns it.
+async fn truncate_a_replica(world: &Arc<World>) -> Machine {
+    start(world).await;
+    let (controller, others) = controller_and_others(world);
+    let replaced = others[0];
+    let client = client_with_a_record(world, &[replaced, controller, others[1]]).await;
+    isolate(world, replaced);
+    for value in ["x", "y", "z"] {
+        assert_eq!(client.produce(ACKS_LEADER, NO_TIMEOUT_MS, value).await, ErrorCode::None);
+    }
+    let has_moved = || leader_known_to(world, controller).is_some_and(|leader| leader != replaced);
+    until("another node leads", WAIT_TIMEOUT, has_moved).await;
+    heal(world, replaced);
+    assert_eq!(wait_until_replicated(world).await, 1);
+    replaced
+}
+
 #[test]
 fn truncated_records_stay_gone_after_a_power_loss() {
-    let bugs = [PlantedBug::TruncationNotJournaled, PlantedBug::TruncatedRecordsStaySynced];
-    let plan = || short_session().with("auto.leader.rebalance.enable", false);
-    check_finds(&bugs, plan, |world| async move {
-        start(&world).await;
-        let (controller, others) = controller_and_others(&world);
-        let replaced = others[0];
-        let client = client_with_a_record(&world, &[replaced, controller, others[1]]).await;
-        isolate(&world, replaced);
-        for value in ["x", "y", "z"] {
-            assert_eq!(client.produce(ACKS_LEADER, NO_TIMEOUT_MS, value).await, ErrorCode::None);
-        }
-        let leader = || leader_known_to(&world, controller);
-        let has_moved = || leader().is_some_and(|leader| leader != replaced);
-        until("another node leads", WAIT_TIMEOUT, has_moved).await;
-        heal(&world, replaced);
-        assert_eq!(wait_until_replicated(&world).await, 1);
-
-        // The first record after the truncation starts a leader epoch, which needs the disk.
-        let client = RawClient::connect(leader().expect("the cluster is healthy")).await;
-        assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "b").await, ErrorCode::None);
-        set_hung(replaced, true);
-        produce_unsynced(&world, &client, "c").await;
-        set_hung(replaced, false);
-        wait_until_replicated(&world).await;
-
-        drop(world.nodes.take_down(replaced, Shutdown::PowerLoss).await);
-        wait_until_replicated(&world).await;
-        let (values, _) = RawClient::connect(replaced).await.consume().await;
-        if values != ["a", "b", "c"] {
-            world.violate(Invariant::Durability, format!("the replica has {values:?}"));
+    check_finds(&[PlantedBug::TruncationNotJournaled], plan_of_truncation, |world| async move {
+        truncate_a_replica(&world).await;
+        let [first, second, third] =
+            [1, 2, 3].map(|id| world.nodes.take_down(Machine(id), Shutdown::PowerLoss));
+        drop(join3(first, second, third).await);
+        let end = wait_until_replicated(&world).await;
+        if end != 1 {
+            world.violate(Invariant::Durability, format!("the log ends at {end}"));
         }
     });
+}
+
+#[test]
+fn records_that_replace_truncated_ones_wait_for_their_own_sync() {
+    check_finds(
+        &[PlantedBug::TruncatedRecordsStaySynced],
+        plan_of_truncation,
+        |world| async move {
+            let replaced = truncate_a_replica(&world).await;
+            let leader = leader_known_to(&world, replaced).expect("the cluster is healthy");
+            let client = RawClient::connect(leader).await;
+            // The first record after the truncation starts a leader epoch, which needs the disk.
+            assert_eq!(client.produce(ACKS_ALL, NO_TIMEOUT_MS, "b").await, ErrorCode::None);
+            set_hung(replaced, true);
+            produce_unsynced(&world, &client, "c").await;
+            set_hung(replaced, false);
+            wait_until_replicated(&world).await;
+
+            drop(world.nodes.take_down(replaced, Shutdown::PowerLoss).await);
+            wait_until_replicated(&world).await;
+            let (values, _) = RawClient::connect(replaced).await.consume().await;
+            if values != ["a", "b", "c"] {
+                world.violate(Invariant::Durability, format!("the replica has {values:?}"));
+            }
+        },
+    );
 }
 
 #[test]
