@@ -40,6 +40,13 @@ pub(super) fn parse_epoch(text: &str) -> Option<i64> {
     if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit()) {
         return None;
     }
+    // As milliseconds, 202612141030 would be in 1976.
+    if whole.len() == "202612141030".len()
+        && civil::DateTime::strptime("%Y%m%d%H%M", whole)
+            .is_ok_and(|it| (1970..2100).contains(&it.year()))
+    {
+        return None;
+    }
     let number: i64 = whole.parse().ok()?;
     let append_digit = |number, digit: u8| number * 10 + i64::from(digit - b'0');
     match whole.len() {

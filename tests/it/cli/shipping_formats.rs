@@ -30,6 +30,25 @@ fn each_table_keeps_its_header_across_runs() {
 }
 
 #[test]
+fn truncated_table_keeps_its_columns_until_it_has_a_header() {
+    let node = Node::start();
+    let mut shipper = Shipper::new(node.address(), "t", "--follow a.csv --input csv");
+    shipper.append("a.csv", "name,city\nann,rome\n");
+    assert_eq!(shipper.run_once(""), Some(0));
+    shipper.copy_truncate("a.csv", "a.csv.1");
+    for rows in ["bob,oslo\n", "cy,bern\n"] {
+        shipper.append("a.csv", rows);
+        assert_eq!(shipper.run_once(""), Some(0));
+    }
+    shipper.rename("a.csv", "a.csv.2");
+    shipper.append("a.csv", "name,job\ndi,cook\n");
+    assert_eq!(shipper.run_once(""), Some(0));
+    let rows = [("ann", "rome"), ("bob", "oslo"), ("cy", "bern")];
+    let rows = rows.map(|(name, city)| format!(r#"{{"name":"{name}","city":"{city}"}}"#));
+    assert_eq!(shipper.records("%s"), rows.concat() + r#"{"name":"di","job":"cook"}"#);
+}
+
+#[test]
 fn line_in_another_encoding_is_a_bad_record() {
     let node = Node::start();
     let mut shipper =

@@ -167,6 +167,16 @@ fn only_the_first_run_starts_at_the_end() {
 }
 
 #[test]
+fn another_pattern_continues_a_run_that_only_skipped_lines() {
+    let node = Node::start();
+    let mut shipper = Shipper::new(node.address(), "t", "-o end --follow a.log");
+    shipper.append("a.log", "old\n");
+    ship(&mut shipper, "", "");
+    shipper.append("a.log", "new\n");
+    ship(&mut shipper, "--follow *.log", "new|");
+}
+
+#[test]
 fn lost_lines_fail_the_run_after_the_others_are_shipped() {
     let node = Node::start();
     let mut shipper = Shipper::new(node.address(), "t", "--follow *.log");

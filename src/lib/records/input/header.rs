@@ -49,6 +49,9 @@ impl Header {
         warnings: &mut Warnings,
     ) -> Result<Option<Header>, String> {
         let skipped = lines(input).take(schema.skipped_lines).map(<[u8]>::len).sum();
+        if at_end && skipped > 0 && skipped == input.len() {
+            warnings.add("--skip-lines has skipped all lines");
+        }
         // Excel's way to declare the delimiter.
         let (start, delimiters) = match &input[skipped..] {
             [b's', b'e', b'p', b'=', delimiter, b'\r' | b'\n', ..] => {
@@ -82,10 +85,6 @@ impl Header {
             }
         }
         let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
-        if comments_count > 0 {
-            warnings
-                .add(&format!("skipped {} at the start", count_of(comments_count, "comment line")));
-        }
         let index = sample.header_index();
         let Some(span) = sample.spans.get(index) else {
             return if sample.has_unclosed_quote {
@@ -102,6 +101,13 @@ impl Header {
         }
         let names = column_names(&row)?;
         let width = filled_width(&row);
+        if comments_count > 0 {
+            warnings.add(&format!(
+                "skipped {} above the header '{}'",
+                count_of(comments_count, "comment line"),
+                excerpt(names[..width].join(", ").as_bytes())
+            ));
+        }
         check_header_row(&samples, index, &row, &names[..width], warnings);
 
         let is_padded = is_padded(&input[start..][span.clone()], &row, sample.delimiter);
@@ -120,6 +126,26 @@ impl Header {
             is_padded,
             row,
         }))
+    }
+
+    /// Returns whether `input` starts with a row of a table that has these columns, instead of a
+    /// header. Another header would be of another width, or share a name.
+    pub fn is_missing(
+        input: &[u8],
+        delimiters: &[u8],
+        schema: &TableSchema,
+        names: &[String],
+    ) -> bool {
+        let is_as_wide = |delimiter: &u8| {
+            let sample = Sample::read(input, true, *delimiter);
+            sample.rows.first().is_some_and(|row| row.len() == names.len() && !is_comment(row))
+        };
+        let known: HashSet<String> = names.iter().map(|name| letters(name)).collect();
+        let detected = Header::detect(input, true, delimiters, schema, &mut Warnings::default());
+        let shares_name = detected.ok().flatten().is_some_and(|header| {
+            header.names[..header.width].iter().any(|name| known.contains(&letters(name)))
+        });
+        !shares_name && delimiters.iter().any(is_as_wide)
     }
 
     /// Returns the header for input that has none. Its rows follow `start`.
@@ -319,8 +345,14 @@ impl Sample {
         let [first, _, ..] = &self.rows[..] else { return false };
         let fits =
             |row: &ByteRecord| row.len() == first.len() && filled_width(row) <= filled_width(first);
+        // Spreadsheets pad titles to the width of the table.
+        let may_be_title =
+            filled_width(first) < first.len() && !self.rows[1..].iter().any(has_number);
         self.rows.len() == SAMPLE_ROWS
-            || (filled_width(first) > 1 && !is_comment(first) && self.rows.iter().all(fits))
+            || (filled_width(first) > 1
+                && !may_be_title
+                && !is_comment(first)
+                && self.rows.iter().all(fits))
     }
 
     /// Fails if the first row is probably not the header. The sample is from `start` in `input`.

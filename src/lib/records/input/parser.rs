@@ -24,6 +24,9 @@ const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 /// These timestamps fall in early 1970 as milliseconds, and in 2001 or later as seconds.
 const LIKELY_SECONDS: std::ops::Range<i64> = 1_000_000_000..10_000_000_000;
 
+const CSV_DELIMITERS: &[u8] = b",;\t|";
+const TSV_DELIMITERS: &[u8] = b"\t";
+
 /// The parsing state of one file or stream.
 #[derive(Clone)]
 pub struct RecordParser<'f> {
@@ -40,6 +43,8 @@ pub struct RecordParser<'f> {
     unescaped: Vec<u8>,
     /// `None` until the header is found.
     pub(super) table: Option<TableParser>,
+    /// The columns of the table, as its header spells them.
+    columns: Vec<String>,
     schema: TableSchema,
     pub(super) timestamps: TimestampReader,
 }
@@ -57,6 +62,7 @@ impl<'f> RecordParser<'f> {
             compacted: Vec::new(),
             unescaped: Vec::new(),
             table: None,
+            columns: Vec::new(),
             schema: TableSchema::default(),
             timestamps: TimestampReader::new(&CellLocale::default()),
         }
@@ -139,10 +145,10 @@ impl<'f> RecordParser<'f> {
             Framing::JsonLines => self.step_envelope(input, at_end),
             Framing::Json(fields) => limit_size(self.step_json(input, at_end, Some(fields)), input),
             Framing::Csv(fields) => {
-                limit_size(self.step_table(input, at_end, b",;\t|", fields), input)
+                limit_size(self.step_table(input, at_end, CSV_DELIMITERS, fields), input)
             }
             Framing::Tsv(fields) => {
-                limit_size(self.step_table(input, at_end, b"\t", fields), input)
+                limit_size(self.step_table(input, at_end, TSV_DELIMITERS, fields), input)
             }
         }
     }
@@ -190,6 +196,25 @@ impl<'f> RecordParser<'f> {
     /// Returns whether the header of a table was found.
     pub fn has_header(&self) -> bool {
         self.table.is_some()
+    }
+
+    /// Returns the names in the header of a table, or none before it is found.
+    pub fn columns(&self) -> &[String] {
+        &self.columns
+    }
+
+    /// Takes the `columns` of an earlier file if this one, which starts with `head`, has no header.
+    /// A program writes none after its file was truncated.
+    pub fn continue_table(&mut self, head: &[u8], columns: &[String]) {
+        let delimiters =
+            if matches!(self.framing, Framing::Tsv(_)) { TSV_DELIMITERS } else { CSV_DELIMITERS };
+        if self.schema.names.is_none()
+            && Header::is_missing(head, delimiters, &self.schema, columns)
+        {
+            self.warnings.add("a file has no header, so it has the columns of the file before it");
+            self.schema.names = Some(columns.to_vec());
+            self.schema.skipped_lines = 0;
+        }
     }
 
     /// Returns the distinct warnings so far.
@@ -344,6 +369,7 @@ impl<'f> RecordParser<'f> {
                     Header::detect(input, at_end, delimiters, &self.schema, &mut self.warnings)
                         .map_err(InputError::fatal)?;
                 let Some(mut header) = header else { return Ok(ParseStep::More) };
+                self.columns.clone_from(&header.names);
                 let types =
                     header.match_columns(&self.schema.columns).map_err(InputError::fatal)?;
                 let fields = header.resolve(fields).map_err(InputError::fatal)?;

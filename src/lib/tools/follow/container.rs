@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use super::split::{Flush, line_len, without_newline};
+use super::line::{Flush, line_len, without_newline};
 
 const STREAMS: [&str; 2] = ["stdout", "stderr"];
 /// A split line ends here, so that one which never ends does not hold back the other stream.
@@ -65,8 +65,8 @@ impl ContainerFormat {
         match self {
             ContainerFormat::Cri => {
                 let mut parts = line.splitn(4, |byte| *byte == b' ');
-                let (time, stream) =
-                    (str::from_utf8(parts.next()?).ok()?, index_of(parts.next()?)?);
+                let time = str::from_utf8(parts.next()?).ok()?;
+                let stream = index_of(parts.next()?)?;
                 let is_partial = match parts.next()? {
                     [tag @ (b'P' | b'F')] | [tag @ (b'P' | b'F'), b':', ..] => *tag == b'P',
                     _ => return None,

@@ -86,6 +86,7 @@ impl Generation {
             lines: 0,
             fingerprint,
             state: State::Followed,
+            columns: Vec::new(),
         };
         Generation { path: file.path, content: Some(content), ..Generation::stored(position) }
     }

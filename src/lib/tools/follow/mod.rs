@@ -7,6 +7,7 @@ mod catalog;
 mod container;
 mod content;
 mod generation;
+mod line;
 mod listing;
 mod names;
 mod order;
@@ -29,10 +30,11 @@ use super::{Reporter, ToolError, ToolErrorKind};
 use catalog::{Catalog, ScanOutcome};
 pub use container::{ContainerFormat, Malformed, Message, pod_of};
 use content::{FileId, Stamp, age, is_moved, window_len};
+pub use line::Flush;
 use listing::Scope;
 pub use pattern::FilePattern;
 use position::{Fingerprint, Position};
-pub use split::{Flush, LineSplitter, MULTILINE_IDLE};
+pub use split::{LineSplitter, MULTILINE_IDLE};
 use stored::Keys;
 pub use stored::{Inheritance, Stored};
 use tail::{LAST_LINE_IDLE, Timer};
@@ -186,7 +188,7 @@ impl Follower {
                 at = Instant::now();
             }
         }
-        (self.catalog.scope.events_fd().filter(|_| !self.ends), at)
+        (if self.ends { None } else { self.catalog.scope.events_fd() }, at)
     }
 
     /// Reads the next [`Follower::chunk`], and returns the number of its generation. Returns `None`
@@ -210,7 +212,9 @@ impl Follower {
         }
 
         while let Some((number, stamp)) = self.pass.front().copied() {
-            if let Some(timer) = self.held_until(number).filter(|_| !self.is_skipping) {
+            if !self.is_skipping
+                && let Some(timer) = self.held_until(number)
+            {
                 self.timers.insert(number, timer);
                 self.pass.pop_front();
                 continue;
@@ -294,6 +298,24 @@ impl Follower {
         let offset = position.fingerprint.offset;
         let bytes = &self.buffer[window_len(offset)..];
         Chunk { name: &position.name, offset, line: position.lines + 1, bytes, flush: self.flush }
+    }
+
+    /// Returns the columns that were stored for a generation, or else for the latest one of its log.
+    pub fn columns(&self, number: u64) -> &[String] {
+        let generations = &self.catalog.generations;
+        let own = &generations[&number].position;
+        let of_log =
+            generations.values().rev().map(|it| &it.position).filter(|it| it.name == own.name);
+        let mut known = [own].into_iter().chain(of_log).map(|it| &it.columns[..]);
+        known.find(|columns| !columns.is_empty()).unwrap_or_default()
+    }
+
+    /// Stores the columns of a generation with its position.
+    pub fn set_columns(&mut self, number: u64, columns: Vec<String>) {
+        if let Some(generation) = self.catalog.generations.get_mut(&number) {
+            generation.position.columns = columns;
+            self.catalog.changed.insert(number);
+        }
     }
 
     /// Returns whether the `unread` bytes of a generation are worth giving to the caller.

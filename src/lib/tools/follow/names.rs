@@ -57,7 +57,8 @@ pub(super) fn shape_of(name: &str) -> String {
 
 /// Returns the numbers in the name of a rotated file, apart from those of its log's name.
 pub(super) fn numbers_of(origin: &str, path: &str) -> Vec<u64> {
-    let (origin, name) = (file_name(origin), without_compression(file_name(path)));
+    let origin = file_name(origin);
+    let name = without_compression(file_name(path));
     let start = shared_start(origin, name).trim_end_matches(|c: char| c.is_ascii_digit());
     let numbers = name[start.len()..].split(|c: char| !c.is_ascii_digit());
     numbers.filter_map(|number| number.parse().ok()).collect()

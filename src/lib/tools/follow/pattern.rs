@@ -45,7 +45,8 @@ impl FilePattern {
         };
         match (path.parent(), path.file_name()) {
             (Some(directory), Some(name)) if !text.ends_with('/') && !Path::new(text).is_dir() => {
-                let (name, whole) = (parse(name.as_ref())?, parse(&path)?);
+                let name = parse(name.as_ref())?;
+                let whole = parse(&path)?;
                 Ok(FilePattern { directory: directory.to_owned(), name, whole })
             }
             _ => Err(invalid("it names a directory".to_owned())
@@ -53,8 +54,12 @@ impl FilePattern {
         }
     }
 
-    /// Like [`FilePattern::new`], but a pattern without a slash matches a name in any directory.
+    /// Like [`FilePattern::new`], but a pattern without a slash matches a name in any directory, and
+    /// one that starts with `**/` matches below any directory.
     pub fn of_exclusion(text: &str) -> Result<FilePattern, ToolError> {
+        if text.starts_with("**/") {
+            return FilePattern::new(&format!("/{text}"));
+        }
         let mut pattern = FilePattern::new(text)?;
         if !text.contains('/') {
             pattern.directory = PathBuf::new();
@@ -79,4 +84,16 @@ fn has_alternatives(text: &str) -> bool {
     let text = text.replace("[{]", "");
     let groups = text.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
     groups.map(|(group, _)| group).any(|group| group.contains(',') || group.contains(".."))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exclusion_of_any_depth_applies_outside_the_working_directory() {
+        let pattern = FilePattern::of_exclusion("**/x/**").expect("is valid");
+        assert!(pattern.matches("/var/log/x/a.log"));
+        assert!(!pattern.matches("/var/log/y/a.log"));
+    }
 }

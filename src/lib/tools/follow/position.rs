@@ -50,6 +50,9 @@ pub(super) struct Position {
     pub lines: u64,
     pub fingerprint: Fingerprint,
     pub state: State,
+    /// The names of the columns, if the content is a table.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub columns: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

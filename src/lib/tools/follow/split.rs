@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use memchr::{memchr, memmem, memrchr};
+use memchr::{memmem, memrchr};
 use regex::bytes::Regex;
 
 use super::container::{ContainerFormat, Malformed, Message};
+use super::line::{Flush, line_len, without_newline};
 use crate::types::text::bom_len;
 
 /// A group of lines ends when no input has arrived for this long.
@@ -22,17 +23,6 @@ pub struct LineSplitter {
     pub first_line: Option<Regex>,
     /// The format that wraps each line.
     pub container: Option<ContainerFormat>,
-}
-
-/// What to do with the end of the input, where a record may still continue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Flush {
-    /// Wait for more input.
-    Nothing,
-    /// End the record after its last complete line.
-    Lines,
-    /// End the record, and also a line without its newline.
-    All,
 }
 
 impl LineSplitter {
@@ -105,21 +95,5 @@ impl LineSplitter {
             joined.push(b'\n');
         }
         Cow::Owned(joined)
-    }
-}
-
-#[inline]
-pub(super) fn line_len(input: &[u8], flush: Flush) -> Option<usize> {
-    match memchr(b'\n', input) {
-        Some(at) => Some(at + 1),
-        None => (flush == Flush::All && !input.is_empty()).then_some(input.len()),
-    }
-}
-
-#[inline]
-pub(super) fn without_newline(line: &[u8]) -> &[u8] {
-    match line {
-        [text @ .., b'\r', b'\n'] | [text @ .., b'\n'] => text,
-        text => text,
     }
 }

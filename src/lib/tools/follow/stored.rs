@@ -18,6 +18,8 @@ pub struct Stored {
     topic: Destination,
     prefix: String,
     started_ns: Option<i64>,
+    /// Whether the entries name the topic's id. Older ones may be for a deleted topic of its name.
+    has_topic_id: bool,
     positions: BTreeMap<u64, Position>,
     /// The keys of a deleted topic that had this name.
     obsolete: Vec<String>,
@@ -66,6 +68,7 @@ impl Stored {
         let topic =
             Destination { name: topic.name.to_string(), id: topic.id.map(|id| id.to_string()) };
         let mut own = None;
+        let mut has_topic_id = false;
         let mut obsolete = Vec::new();
         for (prefix, first_run) in &first_runs {
             let stored = first_run.topic.as_ref().unwrap_or(&topic);
@@ -78,6 +81,7 @@ impl Stored {
                 };
                 obsolete.extend(entries.keys().filter(has_prefix).cloned());
             } else {
+                has_topic_id = first_run.topic.as_ref().is_some_and(|topic| topic.id.is_some());
                 own = Some((*prefix, first_run.started_ns));
             }
         }
@@ -89,12 +93,24 @@ impl Stored {
         positions.retain(|(own, ..)| *own == prefix);
         let positions =
             positions.into_iter().map(|(_, number, position)| (number, position)).collect();
-        Ok(Stored { topic, prefix, started_ns: own.map(|(_, at_ns)| at_ns), positions, obsolete })
+        Ok(Stored {
+            topic,
+            prefix,
+            started_ns: own.map(|(_, at_ns)| at_ns),
+            has_topic_id,
+            positions,
+            obsolete,
+        })
     }
 
     /// Returns whether no run has shipped to this topic.
     pub fn is_new(&self) -> bool {
         self.started_ns.is_none()
+    }
+
+    /// Returns whether the entries are certainly for this topic, and not for a deleted one.
+    pub fn has_topic_id(&self) -> bool {
+        self.has_topic_id
     }
 
     /// Returns whether the entries were for a deleted topic of the same name.
@@ -118,7 +134,8 @@ impl Stored {
 impl Follower {
     /// Replaces the positions of each log in which `other` is further, if the patterns include it.
     pub fn inherit(&self, own: &mut Stored, other: &Stored) -> Inheritance {
-        let (ours, theirs) = (own.progress(), other.progress());
+        let ours = own.progress();
+        let theirs = other.progress();
         let is_further = |name: &str| ours.get(name) < theirs.get(name);
         let selects = |position: &&Position| self.catalog.scope.selects(position);
         let selected = other.positions.values().filter(selects);
@@ -140,8 +157,8 @@ impl Follower {
 
     /// Returns to the stored positions. Open files stay open, because they may have been deleted.
     pub fn restore(&mut self, stored: Stored) {
-        let Stored { topic, prefix, started_ns, positions, obsolete } = stored;
-        self.is_skipping = self.starts_at_end && started_ns.is_none();
+        let Stored { topic, prefix, started_ns, positions, obsolete, .. } = stored;
+        self.is_skipping = self.starts_at_end && started_ns.is_none() && obsolete.is_empty();
         let catalog = &mut self.catalog;
         catalog.started_ns = started_ns.unwrap_or(catalog.started_ns);
         let first_run = FirstRun { started_ns: catalog.started_ns, topic: Some(topic) };

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use super::Follower;
-use super::split::{Flush, MULTILINE_IDLE};
+use super::line::Flush;
+use super::split::MULTILINE_IDLE;
 
 /// A last line is taken without its newline once its file has not grown this long.
 pub(super) const LAST_LINE_IDLE: Duration = Duration::from_secs(5);
@@ -20,7 +21,7 @@ impl Follower {
     /// Decides what to do with the `unread` end of a generation, and when to decide again.
     pub(super) fn flush_of(&self, number: u64, unread: &[u8]) -> (Flush, Option<Timer>) {
         let generation = &self.catalog.generations[&number];
-        let Some(content) = generation.content.as_ref().filter(|_| !unread.is_empty()) else {
+        let (Some(content), [_, ..]) = (&generation.content, unread) else {
             return (Flush::Nothing, None);
         };
         if content.is_compressed() {

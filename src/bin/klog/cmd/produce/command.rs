@@ -33,7 +33,7 @@ pub struct ProduceArgs {
     #[arg(short = 'K', long, value_name = "DELIM", value_parser = unescape)]
     pub key_delimiter: Option<Bytes>,
     /// Record delimiter [default: \n]
-    #[arg(short = 'D', long, value_name = "DELIM", value_parser = unescape)]
+    #[arg(short = 'D', long, value_name = "DELIM", value_parser = unescape, hide_short_help = true)]
     pub delimiter: Option<Bytes>,
     /// Add a header to every record (repeatable)
     ///
@@ -235,10 +235,12 @@ pub struct ProduceArgs {
     /// P is the partition count and RF the replication factor. Also applies to topics named in the
     /// input.
     #[arg(long, value_name = "P[:RF]", num_args = 0..=1, require_equals = true)]
-    #[arg(default_missing_value = "", value_parser = parse_create)]
+    #[arg(default_missing_value = "", value_parser = parse_create, hide_short_help = true)]
     pub create: Option<CreateSpec>,
-    /// Lets the topic of a seed grow as if this run had created it.
-    #[arg(long, hide = true)]
+    /// Add the input's partitions to an unused topic
+    ///
+    /// This is the default for a topic that the run has created.
+    #[arg(long, hide_short_help = true)]
     pub grow_if_empty: bool,
     /// Save failed records to FILE as JSON lines
     ///

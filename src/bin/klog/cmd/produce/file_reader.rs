@@ -20,21 +20,39 @@ use crate::error::{Code, Failure};
 pub struct FileReader<'a> {
     encoding: Option<&'static Encoding>,
     table: Option<RecordParser<'a>>,
+    has_given_columns: bool,
 }
 
 impl<'a> FileReader<'a> {
     /// `head` has the first lines of the file, and `chunk` is where the reading continues.
-    pub fn new(sink: &Sink<'a>, head: &[u8], chunk: &Chunk<'_>) -> Result<FileReader<'a>, Failure> {
+    /// `columns` are those that its log had before.
+    pub fn new(
+        sink: &Sink<'a>,
+        head: &[u8],
+        chunk: &Chunk<'_>,
+        columns: &[String],
+    ) -> Result<FileReader<'a>, Failure> {
         let options = sink.options();
-        let encoding = options.encoding.filter(|_| bom_len(head) == 0);
+        let encoding = if bom_len(head) == 0 { options.encoding } else { None };
         let mut table = options
             .has_cells()
             .then(|| RecordParser::new(&options.framing).with_schema(sink.table_schema()));
-        if let Some(table) = table.as_mut().filter(|_| chunk.offset > 0) {
+        if let Some(table) = &mut table {
             let (text, _) = decode(&head[bom_len(head)..], encoding);
-            table.step(&text, true).map_err(|error| unreadable(chunk, &error.reason))?;
+            table.continue_table(&text, columns);
+            if chunk.offset > 0 {
+                table.step(&text, true).map_err(|error| unreadable(chunk, &error.reason))?;
+            }
         }
-        Ok(FileReader { encoding, table })
+        Ok(FileReader { encoding, table, has_given_columns: false })
+    }
+
+    /// Returns the columns of the table once, after its header is found.
+    pub fn take_columns(&mut self) -> Option<Vec<String>> {
+        let columns =
+            self.table.as_ref().filter(|it| it.has_header() && !self.has_given_columns)?.columns();
+        self.has_given_columns = true;
+        Some(columns.to_vec())
     }
 
     /// Sends the complete records of a chunk, and returns their length in it.

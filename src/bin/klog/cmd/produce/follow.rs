@@ -104,7 +104,8 @@ impl<'s> Shipper<'_, 's> {
 
     /// Ships with one producer, until it fails or a signal arrives.
     fn attempt(&mut self, sink: &mut Sink<'s>) -> anyhow::Result<()> {
-        let (session, out) = (self.session, self.session.out);
+        let session = self.session;
+        let out = self.session.out;
         let target = sink.delivery.fixed_target().expect("--follow has a topic");
         let topic = session
             .block_on(session.client.topic(target.name(), false))
@@ -215,7 +216,9 @@ impl<'s> Shipper<'_, 's> {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) if self.options.has_cells() || self.options.encoding.is_some() => {
                 let Some(head) = self.follower.head(number)? else { return Ok(true) };
-                entry.insert(FileReader::new(sink, &head, &self.follower.chunk(number))?)
+                let chunk = self.follower.chunk(number);
+                let columns = self.follower.columns(number);
+                entry.insert(FileReader::new(sink, &head, &chunk, columns)?)
             }
             Entry::Vacant(_) => &mut FileReader::default(),
         };
@@ -228,7 +231,11 @@ impl<'s> Shipper<'_, 's> {
         self.tracker.start_file(self.feeder.records + 1, chunk.name.to_owned());
         self.feeder.start_at(chunk.line);
         let headers = headers_of(self.options, chunk.name);
-        match reader.feed(&mut self.feeder, sink, &chunk, &headers, Some(commit_at))? {
+        let fed_len = reader.feed(&mut self.feeder, sink, &chunk, &headers, Some(commit_at))?;
+        if let Some(columns) = reader.take_columns() {
+            self.follower.set_columns(number, columns);
+        }
+        match fed_len {
             0 if !self.feeder.is_delayed => self.follower.wait_for_more(number),
             len => self.follower.consume(len),
         }

@@ -21,10 +21,9 @@ pub fn inherit(
     own: &ProgressStore,
     stored: &mut Stored,
 ) -> Result<(), ToolError> {
-    let (to, out) = (session.endpoint(), &session.out);
-    if to.is_unwritten(topic)? {
-        return Ok(());
-    }
+    let to = session.endpoint();
+    let out = &session.out;
+    let is_unwritten = to.is_unwritten(topic)?;
     for store in own.siblings(&id_start(&topic.name), to, out)? {
         let id = store.transactional_id().to_owned();
         let entries = match store.peek(to, out) {
@@ -34,7 +33,11 @@ pub fn inherit(
             }
             entries => entries?,
         };
-        let inheritance = follower.inherit(stored, &Stored::read(&entries, topic)?);
+        let other = Stored::read(&entries, topic)?;
+        if is_unwritten && !other.has_topic_id() {
+            continue;
+        }
+        let inheritance = follower.inherit(stored, &other);
         if inheritance == Inheritance::Whole {
             // That shipper may still run, or have been killed during a commit.
             let guarantee = Guarantee::Resumable(Box::new(store));
