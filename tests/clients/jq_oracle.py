@@ -22,7 +22,9 @@ ENVIRONMENT = {"PATH": os.environ["PATH"], "TZ": "UTC", "WORD": "seven"}
 MISSING = re.compile(r"input|halt|get_|modulemeta|have_|builtins|format|lgamma_r")
 # Libraries round the last digit of these differently.
 INEXACT = re.compile(r"gamma|erf|\b[jy][01n]\b|a(sin|cos|tan)h|cbrt|exp10|hypot")
-REFUSALS = re.compile(r"cannot order|years -9999|not a complete and valid date|multi-byte|the limit|the depth|invalid pattern|are not among")
+REFUSALS = re.compile(
+    r"cannot order|years -9999|not a complete and valid date|multi-byte|the limit|the depth|invalid pattern|are not among"
+)
 # klog reads more forms of a date than jq.
 LENIENT = re.compile(r"fromdate")
 FORMATS = "@text @json @html @uri @urid @csv @tsv @sh @base64 @base64d".split()
@@ -92,15 +94,16 @@ CALLS = {
     },
     "fma/3": ["fma(numbers; 2; .5)"],
 }
-STEPS = """. .a .b .[0] .[-1] .[1:] .[:1] .[]? .a? .. length keys type add sort reverse unique not tostring tojson to_entries flatten min max
-    floor first last paths values numbers strings arrays objects any all 1 2 .5 "a" null true [] {} empty""".split()
+STEPS = """. .a .b .[0] .[-1] .[1:] .[:1] .[]? .a? .. length keys type add sort reverse unique not tostring tojson to_entries flatten
+    min max floor first last paths values numbers strings arrays objects any all 1 2 .5 "a" null true [] {} empty""".split()
 PATHS = [".a", ".b", ".a.b", ".[0]", ".[-1]", ".[]?", ".[1:]", "(.a, .b)", "(.. | numbers)", ".a[]?"]
 SHAPES = [
     *[f"(E {operator} E)" for operator in ["|", "|", "|", "|", ",", "//", "+", "-", "*", "/", "%", "==", "!=", "<", ">=", "and", "or"]],
     *[f"(P {operator} E)" for operator in ["=", "|=", "+=", "//="]],
     *[f"{name}(E)" for name in "map select map_values sort_by group_by unique_by min_by first any isempty walk".split()],
     *["[E]", "{a: (E), b: (E)}", "(if E then E else E end)", "(try E catch 0)", '"<\\(E)>"', "del(P)", "[path(P)]", "limit(2; E)"],
-    *["((E) as $x | [$x, E])", "((E) as [$x, {a: $y}] | [$x, $y])", "(reduce (E) as $x (0; [., $x]))", "(foreach (E) as $x (0; . + 1; [., $x]))"],
+    *["((E) as $x | [$x, E])", "((E) as [$x, {a: $y}] | [$x, $y])", "(reduce (E) as $x (0; [., $x]))"],
+    *["(foreach (E) as $x (0; . + 1; [., $x]))"],
     *["(def f(g): [g, E]; f(E))", "(label $out | E, break $out, 1)"],
 ]
 
@@ -182,7 +185,9 @@ class Comparison:
                     return 0, f"on {json.dumps(value)}: klog fails with {reason and reason[1]}"
             elif result in expected or (expected == {ERROR} and LENIENT.search(code)):
                 equal_count += result not in (ERROR, "[]")
-            elif INEXACT.search(code) and result != ERROR and any(is_close(json.loads(result), json.loads(it)) for it in expected - {ERROR}):
+            elif (
+                INEXACT.search(code) and result != ERROR and any(is_close(json.loads(result), json.loads(it)) for it in expected - {ERROR})
+            ):
                 equal_count += 1
             else:
                 return 0, f"on {json.dumps(value)}: klog gives {result}, and jq {' or '.join(sorted(expected))}"

@@ -29,25 +29,7 @@ pub(super) struct Compared {
 }
 
 /// The versions of Kafka 4.3 that the oracle lacks. Only `tests/golden` checks these.
-const NOT_IN_THE_ORACLE: [&str; 17] = [
-    "ListOffsets request v11",
-    "ListOffsets response v11",
-    "OffsetCommit request v10",
-    "OffsetFetch request v10",
-    "InitProducerId request v6",
-    "WriteTxnMarkers request v2",
-    "WriteTxnMarkers response v2",
-    "DescribeLogDirs request v5",
-    "DescribeLogDirs response v5",
-    "ShareFetch request v2",
-    "ShareFetch response v2",
-    "ShareAcknowledge request v2",
-    "ShareAcknowledge response v2",
-    "AddRaftVoter request v1",
-    "AddRaftVoter response v1",
-    "DescribeShareGroupOffsets request v1",
-    "DescribeShareGroupOffsets response v1",
-];
+const NOT_IN_THE_ORACLE: [&str; 1] = ["InitProducerId request v6"];
 
 const SAMPLES_PER_VERSION: u64 = 24;
 
@@ -121,7 +103,7 @@ fn every_message_round_trips_through_the_oracle() {
         .map(|(api, side, number)| format!("{} {side} v{number}", api.name()))
         .collect();
     assert_eq!(unknown, NOT_IN_THE_ORACLE);
-    assert_eq!(compared.compared, 497, "messages times versions");
+    assert_eq!(compared.compared, 513, "messages times versions");
 }
 
 /// An encoded sample message, with a function that decodes and re-encodes variations of it.

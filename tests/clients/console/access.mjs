@@ -108,7 +108,7 @@ export async function accessChecks({ origin, prefix, authorizing }) {
     assert.match(at("user list"), /carol/);
     await own.stop();
     at("user delete carol -y");
-    at("acl remove --user carol --user carolyn --user * -y");
+    at("acl remove --user carolyn --user * -y");
   });
 
   await check("ACLs are added, filtered and removed", async () => {

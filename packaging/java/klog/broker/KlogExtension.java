@@ -20,6 +20,7 @@ import org.junit.platform.commons.support.ReflectionSupport;
  *
  * <p>The failure of a test gets the brokers' warnings as a suppressed exception, also for a cluster in a static field.
  */
+@SuppressWarnings("deprecation") // JUnit 5 lacks the replacements of JUnit 6
 public final class KlogExtension implements ParameterResolver, AfterEachCallback {
     private static final ExtensionContext.Namespace NAMESPACE = ExtensionContext.Namespace.create(KlogExtension.class);
 

@@ -34,6 +34,8 @@ pub fn compress(compression: Compression, level: Option<i32>, bytes: &[u8], out:
                 FrameInfo::new().block_mode(BlockMode::Independent).block_size(BlockSize::Max64KB);
             let mut encoder = FrameEncoder::with_frame_info(info, out);
             encoder.write_all(bytes).expect("writing to memory does not fail");
+            // Otherwise a single block gets a content size, which the usual header lacks.
+            encoder.flush().expect("writing to memory does not fail");
             encoder.finish().expect("writing to memory does not fail");
         }
         Compression::Zstd => zstandard::compress(level, bytes, out),

@@ -134,7 +134,8 @@ impl AvroSchema {
                 literals.map_err(|error| format!("an option is invalid: {error}"))?,
             )));
         }
-        let (int, long) = (i32::MIN.into()..=i32::MAX.into(), i64::MIN..=i64::MAX);
+        let int = i32::MIN.into()..=i32::MAX.into();
+        let long = i64::MIN..=i64::MAX;
         let node = match self.get(id) {
             Type::Boolean => boolean(hints, planner)?,
             Type::Int(_) => number(hints, int, Some(0), NumberEncoding::AvroLong, planner)?,
@@ -267,7 +268,8 @@ fn scale_of(json: &Json) -> u32 {
 
 fn range(json: &Json, limits: RangeInclusive<i64>, step: Step) -> Obeyed<RangeInclusive<i64>> {
     let mut hints = Hints::new("range", json)?;
-    let (min, end) = (hints.take_count("min", step)?, hints.take_count("max", step)?);
+    let min = hints.take_count("min", step)?;
+    let end = hints.take_count("max", step)?;
     hints.finish()?;
     let open = OPEN_RANGE * 10_i128.pow(step.scale);
     let (min, end) = match (min, end) {
@@ -300,7 +302,8 @@ fn iteration(
         count => Ok(count),
     };
     let start = take("start")?.ok_or("'iteration' needs a 'start'")?;
-    let (restart, initial) = (take("restart")?, take("initial")?);
+    let restart = take("restart")?;
+    let initial = take("initial")?;
     let one = 10_i128.pow(step.scale);
     let stride =
         take("step")?.unwrap_or(if restart.is_some_and(|end| end < start) { -one } else { one });

@@ -37,11 +37,13 @@ impl Likeness {
         let typed = simplified(typed);
         let existing = simplified(existing);
         let digits = |name: &str| String::from_iter(name.chars().filter(char::is_ascii_digit));
+        let is_swapped_pair = typed.len() == 2 && typed.chars().rev().eq(existing.chars());
         if typed == existing {
             Some(Likeness::Spelling)
-        } else if typed.len().abs_diff(existing.len()) <= typos_max
-            && strsim::osa_distance(&typed, &existing) <= typos_max
-            && digits(&typed) == digits(&existing)
+        } else if is_swapped_pair
+            || (typed.len().abs_diff(existing.len()) <= typos_max
+                && strsim::osa_distance(&typed, &existing) <= typos_max
+                && digits(&typed) == digits(&existing))
         {
             Some(Likeness::Typo)
         } else {
