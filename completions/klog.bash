@@ -19,6 +19,9 @@ _klog() {
             klog,acl)
                 cmd="klog__subcmd__acl"
                 ;;
+            klog,apply)
+                cmd="klog__subcmd__apply"
+                ;;
             klog,bench)
                 cmd="klog__subcmd__bench"
                 ;;
@@ -39,6 +42,9 @@ _klog() {
                 ;;
             klog,consume)
                 cmd="klog__subcmd__consume"
+                ;;
+            klog,export)
+                cmd="klog__subcmd__export"
                 ;;
             klog,group)
                 cmd="klog__subcmd__group"
@@ -428,7 +434,7 @@ _klog() {
 
     case "${cmd}" in
         klog)
-            opts="-b -X -F -q -v -h -V --help-json --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help --version serve produce consume browse topic group txn schema cluster top console config user quota acl mirror bench log profile completions links man"
+            opts="-b -X -F -q -v -h -V --help-json --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help --version serve produce consume browse topic group txn schema cluster top console config user quota acl export apply mirror bench log profile completions links man"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -727,6 +733,80 @@ _klog() {
                     return 0
                     ;;
                 --from)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --brokers)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --property)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --profile)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proxy)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --address-map)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --password-command)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klog__subcmd__apply)
+            opts="-f -y -b -X -F -q -v -h --file --prune --check --yes --dry-run --without --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --file)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -f)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --prune)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --without)
+                    COMPREPLY=($(compgen -W "topics users acls quotas group-configs schemas" -- "${cur}"))
+                    return 0
+                    ;;
+                --registry)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4571,6 +4651,68 @@ _klog() {
             COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
             return 0
             ;;
+        klog__subcmd__export)
+            opts="-b -X -F -q -v -h --without --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --without)
+                    COMPREPLY=($(compgen -W "topics users acls quotas group-configs schemas" -- "${cur}"))
+                    return 0
+                    ;;
+                --registry)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --brokers)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --property)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --profile)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proxy)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --address-map)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --password-command)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
         klog__subcmd__group)
             opts="-b -X -F -q -v -h --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help list describe reset export delete forget kick config wait"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
@@ -5724,7 +5866,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__produce)
-            opts="-t -k -K -D -H -Z -p -z -l -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --follow --progress-topic --multiline --whole --json-lines --input --columns --encoding --generate --count --seed --keys --speed --retime --loop --where --map --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --allow-loss --allow-ambiguous --rate --txn --txn-every --create --failed --report --tee --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -k -K -D -H -Z -p -z -l -e -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --follow --exclude --offset --exit --progress-topic --multiline --whole --json-lines --input --columns --skip-lines --encoding --generate --count --seed --keys --speed --retime --loop --where --map --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --allow-loss --allow-ambiguous --rate --txn --txn-every --create --grow-if-empty --failed --report --tee --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5806,6 +5948,14 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --exclude)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --offset)
+                    COMPREPLY=($(compgen -W "start beginning end" -- "${cur}"))
+                    return 0
+                    ;;
                 --progress-topic)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -5819,10 +5969,14 @@ _klog() {
                     return 0
                     ;;
                 --input)
-                    COMPREPLY=($(compgen -W "json csv tsv" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "json csv tsv cri docker" -- "${cur}"))
                     return 0
                     ;;
                 --columns)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --skip-lines)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6202,7 +6356,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__profile__subcmd__set)
-            opts="-b -X -F -q -v -h --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --read-only --read-write --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9518,7 +9672,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__user__subcmd__delete)
-            opts="-y -b -X -F -q -v -h --mechanism --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-y -b -X -F -q -v -h --mechanism --keep-acls --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -9740,4 +9894,4 @@ _klog_live() {
     [[ $flag == = ]] && flag="${COMP_WORDS[COMP_CWORD - 2]}"
     _klog klog "$2" "$flag"
 }
-complete -F _klog_live -o bashdefault -o default klog klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
+complete -F _klog_live -o bashdefault -o default klog klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man

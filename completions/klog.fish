@@ -53,6 +53,8 @@ complete -c klog -n "__fish_klog_needs_command" -f -a "config" -d 'Show and chan
 complete -c klog -n "__fish_klog_needs_command" -f -a "user" -d 'Manage SCRAM users'
 complete -c klog -n "__fish_klog_needs_command" -f -a "quota" -d 'Manage client quotas'
 complete -c klog -n "__fish_klog_needs_command" -f -a "acl" -d 'Manage access control lists (ACLs)'
+complete -c klog -n "__fish_klog_needs_command" -f -a "export" -d 'Print topics, users, ACLs, quotas and schemas as YAML'
+complete -c klog -n "__fish_klog_needs_command" -f -a "apply" -d 'Make a cluster match YAML files'
 complete -c klog -n "__fish_klog_needs_command" -f -a "mirror" -d 'Copy topics, configs and group offsets to another cluster'
 complete -c klog -n "__fish_klog_needs_command" -f -a "bench" -d 'Benchmark throughput, latency and failover'
 complete -c klog -n "__fish_klog_needs_command" -f -a "log" -d 'Dump, verify and repair log segments offline'
@@ -110,13 +112,20 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l acks -d 'Required 
 all\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -s l -l lines -d 'Read from these files (- for stdin)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l follow -d 'Ship the lines of growing files exactly once' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l exclude -d 'With --follow, leave out these files (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l offset -d 'With --follow, begin at the files\' start or end' -r -f -a "start\t''
+beginning\t''
+end\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -l progress-topic -d 'With --follow, store the positions in TOPIC' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l multiline -d 'Start a record only at a line that matches REGEX' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l whole -d 'Send each file as one record' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l input -d 'Read values from json, csv or tsv' -r -f -a "json\t''
+complete -c klog -n "__fish_klog_using_subcommand produce" -l input -d 'Read values from json, csv, tsv, cri or docker' -r -f -a "json\t''
 csv\t''
-tsv\t''"
+tsv\t''
+cri\t''
+docker\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -l columns -d 'Column names of CSV or TSV without a header' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l skip-lines -d 'Skip N lines at the start of CSV or TSV' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l encoding -d 'Encoding of the input [default: utf-8]' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l count -d 'Stop after N records' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l seed -d 'With --generate, make the same records each time' -r
@@ -153,6 +162,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l proxy -d 'Connect 
 complete -c klog -n "__fish_klog_using_subcommand produce" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s Z -l null -d 'Send empty values as null (tombstones)'
+complete -c klog -n "__fish_klog_using_subcommand produce" -s e -l exit -d 'With --follow, ship the lines that exist and exit'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s J -l json-lines -d 'Read records as printed by \'klog consume -J\''
 complete -c klog -n "__fish_klog_using_subcommand produce" -l generate -d 'Generate records from a schema or an example'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l retime -d 'Give each record the time at which it is sent'
@@ -162,6 +172,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-expired -d 'S
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-partitions -d 'Keep the input\'s partitions in a compacted topic'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-loss -d 'Write even if records would be lost or misread'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-ambiguous -d 'Accept CSV or TSV that may be misread'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l grow-if-empty -d 'Add the input\'s partitions to an unused topic'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s T -l tee -d 'Also copy the values to stdout'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l no-headers -d 'Omit the header line of tables'
@@ -1724,6 +1735,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l keep-acls -d 'Keep the ACLs that name the users'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
@@ -1877,6 +1889,49 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand export" -l without -d 'Leave out these kinds, separated by commas' -r -f -a "topics\t''
+users\t''
+acls\t''
+quotas\t''
+group-configs\t''
+schemas\t''"
+complete -c klog -n "__fish_klog_using_subcommand export" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand export" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand export" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand export" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand export" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand export" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand apply" -s f -l file -d 'YAML file or directory, or - for stdin (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -l prune -d 'Delete what is not in the files' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -l without -d 'Leave out these kinds, separated by commas' -r -f -a "topics\t''
+users\t''
+acls\t''
+quotas\t''
+group-configs\t''
+schemas\t''"
+complete -c klog -n "__fish_klog_using_subcommand apply" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -l check -d 'Only show the differences; exit with 1 if any exist'
+complete -c klog -n "__fish_klog_using_subcommand apply" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand apply" -l dry-run -d 'Show the changes without making them'
+complete -c klog -n "__fish_klog_using_subcommand apply" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand apply" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand apply" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand apply" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand apply" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s t -l topic -d 'Mirror only this topic (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l exclude -d 'Leave out matching topics (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l prefix -d 'Put this before each topic\'s name in the target' -r
@@ -2088,6 +2143,8 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l read-only -d 'Allow no change of the cluster or its schema registry'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l read-write -d 'Undo --read-only'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data and errors'
@@ -2189,6 +2246,6 @@ function __klog_has_names
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
 complete -c klog -n __klog_has_names -l api -l backlog -l compression -l config -l dead-letter -l deserializer -l error -l group -l log-level -l name -l offset -l port -l profile -l progress-topic -l property -l sasl -l set -l share -l to -l topic -l unset -l with -l without -s X -s c -s g -s o -s s -s t -s z -x -a '$__klog_names'
-for link in klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
+for link in klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end

@@ -66,9 +66,13 @@ pub mod cluster {
         ComposeProject, PublishedListener, sensitive_node_configs,
     };
     pub use crate::cluster::definition::description::{
-        Description, NODES_MAX, declared_topics, numbered,
+        Description, GroupConfigs, NODES_MAX, declared_topics, numbered,
+    };
+    pub use crate::cluster::definition::entries::{
+        AclEntry, Binding, QuotaEntry, SchemaEntry, User,
     };
     pub use crate::cluster::definition::options::OptionChange;
+    pub use crate::cluster::definition::resources::{Resources, TopicMap};
     pub use crate::cluster::faults::heal::heal;
     pub use crate::cluster::faults::network::DELAY_MS_MAX;
     pub use crate::cluster::faults::pause::admit_launcher;
@@ -93,6 +97,7 @@ pub mod cluster {
     pub use crate::cluster::monitor::status::{NodeStatus, Role, stranded};
     pub use crate::cluster::monitor::watch::Change;
     pub use crate::cluster::positions::PositionCheck;
+    pub use crate::cluster::security::credentials::USER as GENERATED_USER;
     pub use crate::cluster::security::issuer::TokenIssuer;
     pub use crate::cluster::store::data_dir::{cluster_id, has_quorum, has_records};
     pub use crate::cluster::store::home::{
@@ -110,7 +115,7 @@ pub mod cluster {
 pub mod config {
     pub use crate::config::{
         BrokerConfig, ConfigError, JAAS, Key, Kind, Layers, Rule, Scope, Settings, TopicConfig,
-        check, in_config_unit, is_text, items, items_of, key, keys, set, start_key,
+        check, in_config_unit, is_text, items, items_of, key, keys, parse_size, set, start_key,
     };
 
     #[cfg(feature = "console")]
@@ -651,6 +656,11 @@ pub mod registry {
         RegistryStartError, SchemaText, ServerTls, SubjectVersion, URL_PROPERTY,
         USER_INFO_PROPERTY, Version, compatibility_level, relative_to,
     };
+
+    pub mod plan {
+        pub use crate::registry::declared::{DeclaredReference, DeclaredSchema, DeclaredText, Pin};
+        pub use crate::registry::plan::{History, SchemaChange, SchemaPlan, SchemaStep, histories};
+    }
 
     pub mod serdes {
         pub use crate::registry::serdes::{

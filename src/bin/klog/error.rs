@@ -32,6 +32,9 @@ pub const USAGE: u8 = 2;
 pub const NO_REGISTRY_HINT: &str = "pass --registry URL, set KLOG_SCHEMA_REGISTRY_URL, or start a \
      local cluster with '--with registry'";
 
+/// The hint for the code `read_only`.
+const READ_ONLY_HINT: &str = "the profile was saved with --read-only, which also rules out consumer groups; use another profile";
+
 /// An error as it is reported to the user.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{message}")]

@@ -62,6 +62,9 @@ pub struct ClientConfig {
     /// `allow.auto.create.topics`: whether a producer may auto-create a missing topic. Consumers
     /// never do. Default: false.
     pub allow_auto_create: bool,
+    /// Makes each request that could change the cluster fail with [`ClientError::ReadOnly`](super::ClientError::ReadOnly) before
+    /// it is sent. That includes joining a group. No property sets it.
+    pub read_only: bool,
     /// The proxy and the address map.
     pub route: RouteConfig,
     /// TLS and SASL configuration.
@@ -292,6 +295,7 @@ impl Default for ClientConfig {
             retry_backoff_max: Duration::from_secs(1),
             metadata_age_max: Duration::from_secs(300),
             allow_auto_create: false,
+            read_only: false,
             route: RouteConfig::default(),
             security: SecurityConfig::default(),
             producer: ProducerConfig::default(),

@@ -1,5 +1,6 @@
 //! One connection to one broker. Requests are pipelined, and are neither routed nor retried here.
 
+mod read_only;
 mod transport;
 
 use std::collections::BTreeMap;
@@ -37,6 +38,7 @@ pub type ApiRanges = BTreeMap<ApiKey, (i16, i16)>;
 pub struct Connection {
     address: String,
     client_id: String,
+    is_read_only: bool,
     request_timeout: Duration,
     next_correlation_id: AtomicI32,
     queue: mpsc::Sender<Outgoing>,
@@ -57,6 +59,7 @@ pub struct Pending<R: Request>(InFlight, PhantomData<R>);
 /// A request of any API. Code that takes this instead of a type parameter is compiled only once.
 pub(super) trait AnyRequest {
     fn api(&self) -> ApiKey;
+    fn changes_nothing(&self) -> bool;
     fn feature_missing_in(&self, version: i16) -> Option<&'static str>;
     fn write(&self, header: &RequestHeader) -> Writer;
 }
@@ -64,6 +67,10 @@ pub(super) trait AnyRequest {
 impl<R: Request> AnyRequest for R {
     fn api(&self) -> ApiKey {
         R::KEY
+    }
+
+    fn changes_nothing(&self) -> bool {
+        read_only::changes_nothing(R::KEY, self)
     }
 
     fn feature_missing_in(&self, version: i16) -> Option<&'static str> {
@@ -115,6 +122,7 @@ impl Connection {
         Connection {
             address: address.to_owned(),
             client_id: config.client_id.clone(),
+            is_read_only: config.read_only,
             request_timeout: config.request_timeout,
             next_correlation_id: AtomicI32::new(0),
             queue,
@@ -307,6 +315,9 @@ impl Connection {
         records: Vec<Bytes>,
     ) -> Result<Encoded, ClientError> {
         let api = request.api();
+        if self.is_read_only && !request.changes_nothing() {
+            return Err(ClientError::ReadOnly { api: api.name() });
+        }
         let correlation_id = self.next_correlation_id.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let written = request.write(&RequestHeader {
             key: api.number(),

@@ -188,6 +188,13 @@ pub enum ClientError {
     /// after subscribing, or a string that is too long for the protocol.
     #[error("{0}")]
     Usage(&'static str),
+    /// The request could change the cluster, and the client is
+    /// [read-only](super::ClientConfig::read_only).
+    #[error("{api} was not sent, because the connection is read-only")]
+    ReadOnly {
+        /// The name of the request's API.
+        api: &'static str,
+    },
     /// The topic name is invalid.
     #[error(transparent)]
     TopicName(#[from] TopicNameError),
@@ -476,6 +483,7 @@ impl ClientError {
                 ClientError::Truncated { tp: tp.clone(), offset: *offset, end: *end }
             }
             ClientError::Usage(text) => ClientError::Usage(text),
+            ClientError::ReadOnly { api } => ClientError::ReadOnly { api },
             ClientError::TopicName(error) => ClientError::TopicName(error.clone()),
             ClientError::Config(error) => ClientError::Config(error.clone()),
             ClientError::RecordTooLarge { bytes_len, bytes_max } => {

@@ -27,7 +27,7 @@ pub use keys::KEYS;
 pub use keys::{Key, Scope, key, keys};
 pub use layers::{Entry, Layers, OF_ALL_NODES, Source};
 pub use topic::{Compression, TimestampType, TopicConfig};
-pub use units::in_config_unit;
+pub use units::{in_config_unit, parse_size};
 pub use value::{Kind, Rule, Value};
 
 /// Config values as strings, by key name. Each should have passed [`Key::check`].

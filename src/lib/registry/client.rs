@@ -334,6 +334,12 @@ impl RegistryClient {
         }
     }
 
+    /// Returns the compatibility level that is set for the subject itself.
+    pub(super) fn own_compatibility(&self, subject: &str) -> Result<Option<String>> {
+        let config = optional(self.get(&config_path(Some(subject))))?.unwrap_or_default();
+        Ok(string(&config, "compatibilityLevel").ok())
+    }
+
     /// Sets the compatibility level of a subject, or the global one. Without a level, deletes that
     /// config.
     pub fn set_compatibility(&self, subject: Option<&str>, level: Option<&str>) -> Result<()> {
@@ -377,6 +383,9 @@ impl RegistryClient {
     }
 
     fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
+        if self.shared.config.read_only && !changes_nothing(&method, path) {
+            return Err(RegistryError::ReadOnly { url: self.url().to_owned() });
+        }
         let text = body.map(Value::to_string);
         let body = text.as_deref().map(|text| HttpBody { content_type: CONTENT_TYPE, text });
         let send = |authorization: Option<&Password>| {
@@ -447,6 +456,13 @@ impl RegistryClient {
     }
 }
 
+/// A look-up and a compatibility check use POST, because they send a schema.
+fn changes_nothing(method: &Method, path: &str) -> bool {
+    let is_lookup = path.strip_prefix("/subjects/").is_some_and(|subject| !subject.contains('/'));
+    *method == Method::GET
+        || (*method == Method::POST && (is_lookup || path.starts_with("/compatibility/")))
+}
+
 fn subject_path(subject: &str) -> String {
     format!("/subjects/{}", utf8_percent_encode(subject, ESCAPED))
 }
@@ -464,7 +480,7 @@ fn config_path(subject: Option<&str>) -> String {
     )
 }
 
-fn optional<T>(result: Result<T>) -> Result<Option<T>> {
+pub(super) fn optional<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.is_not_found() => Ok(None),
         result => result.map(Some),

@@ -167,6 +167,8 @@ pub struct RegistryConfig {
     url: String,
     /// Whether the registry belongs to a local cluster, so that `https_proxy` does not apply.
     pub is_local: bool,
+    /// Whether requests that could change the registry fail before they are sent.
+    pub read_only: bool,
     /// Whether to request tokens with the `bearer.auth.*` client credentials.
     uses_oauth: bool,
     /// How to send the SASL credentials of the brokers, if the properties ask for that.

@@ -44,6 +44,12 @@ pub enum RegistryError {
         /// Why the response is invalid.
         reason: String,
     },
+    /// The request could change the registry, and the client is read-only.
+    #[error("the schema registry at {url} was not changed, because the connection is read-only")]
+    ReadOnly {
+        /// The registry.
+        url: String,
+    },
     /// A schema cannot be parsed.
     #[error("{0}")]
     Schema(String),

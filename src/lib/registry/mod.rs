@@ -3,8 +3,11 @@
 
 mod client;
 mod config;
+pub mod declared;
 mod error;
+mod level;
 mod model;
+pub mod plan;
 mod references;
 pub mod serdes;
 mod server;

@@ -90,6 +90,10 @@ fn pruning_a_retention_config_requires_confirmation() {
     sandbox.run("topic create keyed -c cleanup.policy=compact").assert_success();
     sandbox.run("topic create short -c retention.ms=3600000").assert_success();
     let file = sandbox.path("topics.yaml");
+    sandbox.produce("ever -J", r#"{"timestamp":1000,"value":"old"}"#);
+    for topic in ["keyed", "short"] {
+        sandbox.produce(&format!("{topic} -k a"), "new");
+    }
     std::fs::write(&file, "topics: {ever: {}, keyed: {}, short: {}}\n").unwrap();
     sandbox
         .klog(&["topic", "apply", "--prune", "-f", file.to_str().unwrap()])
@@ -114,6 +118,9 @@ fn earlier_compaction_requires_confirmation() {
         .assert_success();
     assert!(copied.stderr.contains("preallocate has no effect"), "{copied:?}");
     let file = sandbox.path("topics.yaml");
+    for topic in ["keyed", "plain"] {
+        sandbox.produce(&format!("{topic} -k a"), "b");
+    }
     let sooner = "{configs: {min.compaction.lag.ms: 5}}";
     std::fs::write(&file, format!("topics: {{keyed: {sooner}, plain: {sooner}}}\n")).unwrap();
     sandbox

@@ -60,11 +60,9 @@ fn errors_name_the_line_on_which_a_value_is_written() {
         ("x-a: &a\n  partitions: 0\ntopics:\n  t: {<<: *a}", "at least 1", 2),
         ("x-a: &a\n  replicas: 1\n  partition: 1\ntopics:\n  t: {<<: *a}", "`partition`", 3),
         ("x-a: &a {replicas: 1}\ntopics:\n  t:\n    <<: *a\n    partitions: 0", "at least 1", 5),
-        ("x-a: &a\n  replicas: 1\n  replicas: 2\ntopics: {t: {<<: *a}}", "duplicate", 4),
-        ("x-a: &a 1\nx-b: &a 2\nx-c: &c 3\nnodes: *a", "defines the anchor &a again", 2),
-        ("x-a: &a 1\nx-b:\t&a 2\nx-c: &c 3\nnodes: *a", "defines the anchor &a again", 2),
-        ("x-a: &a 1\nx-b: {\"b\":&a 2}\nx-c: &c 3\nnodes: *a", "defines the anchor &a again", 2),
-        ("x-a: &a 1\nx-b: &a 2\nx-c: !my-tag &c 3\nnodes: *a", "defines the anchor &a again", 2),
+        ("x-a: &a\n  replicas: 1\n  replicas: 2\ntopics: {t: {<<: *a}}", "duplicate", 3),
+        ("x-a: &a [*a]", "inside its own anchor", 1),
+        ("settings:\n  log.retention.hours: 1\n  log.retention.hours: 2", "duplicate key", 3),
         ("topics:\n  t:\n    <<: a", "expected a mapping to merge", 3),
         ("topics:\n  t:\n    <<: *a", "unknown anchor", 3),
         ("name: n\nbase: &a {replicas: 1}\ntopics: {t: {<<: *a}}", "must start with 'x-'", 2),
@@ -79,6 +77,27 @@ fn errors_name_the_line_on_which_a_value_is_written() {
             "{text}\n{error}"
         );
     }
+}
+
+#[test]
+fn alias_names_the_latest_definition_of_its_anchor() {
+    let description = read_cluster_file("x-a: &a 1\nx-b: &a 2\nx-c: &c 3\nnodes: *a").unwrap();
+    assert_eq!(description.nodes.unwrap().len(), 2);
+}
+
+#[test]
+fn brackets_and_quotes_may_continue_with_any_indentation() {
+    let text = "settings: {\nbroker.rack: \"a\nb\"\n}";
+    assert_eq!(read_cluster_file(text).unwrap().settings["broker.rack"], "a b");
+}
+
+#[test]
+fn sizes_are_converted_to_bytes() {
+    let node = Node::start();
+    ok_words(&node, "topic apply -f -", "topics: {a: {configs: {retention.bytes: 10GiB}}}");
+    ok_words(&node, "topic create b -c retention.bytes=1.5MB", "");
+    let bytes = ["a", "b"].map(|topic| topic_config(&node, topic, "retention.bytes"));
+    assert_eq!(bytes, ["10737418240", "1500000"]);
 }
 
 #[test]
@@ -102,6 +121,7 @@ fn every_reader_rejects_deep_nesting_and_alias_bombs() {
         ("{a: ".repeat(100_000), too_deep),
         ("[\"]\", ".repeat(100_000), too_deep),
         ("- ".repeat(100_000), too_deep),
+        (format!("[&a {0}{1}, {0}*a{1}]", "[".repeat(100), "]".repeat(100)), too_deep),
         (format!("[&a {}, {}]", "x".repeat(100_000), "*a, ".repeat(10_000)), "aliases expand"),
     ] {
         fs::write(&file, format!("topics:\n  {value}\n")).unwrap();

@@ -542,7 +542,7 @@ fn mistakes_are_errors_with_their_line() {
             ".env, line 2: service 'kafka'",
         ),
         (format!("{BROKER}{twin}"), "", "line 7: service 'twin': port"),
-        (format!("{BROKER}    image: twice"), "", "line 5 repeats the key 'image'"),
+        (format!("{BROKER}    image: twice"), "", "duplicate key 'image' at line 5"),
         (format!("{BROKER}    extends: kafka"), "", "line 5: cannot extend"),
         (format!("include: [compose.yml]\n{BROKER}"), "", "line 1: 'include' is circular"),
         (format!("x-0: &a0 text\n{bomb}{BROKER}"), "", "aliases"),

@@ -1,10 +1,13 @@
 //! Local clusters, which the `klog cluster` commands start and control.
 
+mod apply;
 mod compose;
 mod data;
+mod export;
 mod health;
 mod membership;
 mod open_clients;
+mod read_only;
 mod request_faults;
 mod restart;
 mod run;

@@ -519,7 +519,7 @@ fn topics_that_conflict_with_the_cluster_file_are_reported() {
     let message =
         up("{orders: {partitions: 3, configs: {retention.ms: 6000}}}").assert_success().stderr;
     assert!(
-        ["from 2 to 3", "from 5000 to 6000", "klog topic apply"]
+        ["from 2 to 3", "from 5000 to 6000", "klog apply"]
             .iter()
             .all(|words| message.contains(words)),
         "{message}"

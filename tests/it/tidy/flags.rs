@@ -14,7 +14,8 @@ use super::{assert_none, sources};
 /// applies. Other files may name only global flags, unless the message names the subcommand.
 const OWNERS: &[(&str, &[&str])] = &[
     ("broker/", &["serve"]),
-    ("cluster/definition/environment.rs", &["acl add", "produce"]),
+    ("cluster/definition/entries.rs", &["acl add"]),
+    ("cluster/definition/environment.rs", &["produce"]),
     ("cluster/lifecycle/services.rs", &["cluster up", "schema serve", "console"]),
     ("cluster/store/recovery.rs", &["serve"]),
     ("cluster/system/spawn.rs", &["serve"]),

@@ -42,11 +42,13 @@ fn help_fits_100_columns() {
 #[test]
 fn short_help_fits_one_screen_and_names_every_flag() {
     for_each_help(unwrapped_parser(), |command, short, _| {
-        // Each subcommand and heading of `cluster` needs a line.
-        assert!(
-            short.lines().count() <= if command.name == "cluster" { 48 } else { 37 },
-            "too many lines:\n{short}"
-        );
+        // Each subcommand and heading of these needs a line.
+        let lines_max = match command.name {
+            "cluster" => 48,
+            "klog" => 39,
+            _ => 37,
+        };
+        assert!(short.lines().count() <= lines_max, "too many lines:\n{short}");
         for line in short.lines() {
             assert!(
                 line.chars().count() <= 80,

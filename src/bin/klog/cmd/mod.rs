@@ -2,6 +2,7 @@
 //! implementation of one.
 
 mod acl;
+mod apply;
 mod bad_records;
 mod bench;
 mod browse;
@@ -49,6 +50,8 @@ pub fn all() -> Vec<Subcommand> {
         user::command(),
         quota::command(),
         acl::command(),
+        apply::export::command(),
+        apply::command(),
         mirror::command(),
         bench::command(),
         log::command(),

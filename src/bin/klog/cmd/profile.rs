@@ -24,6 +24,14 @@ use crate::session::profiles::{Profile, Profiles};
 struct SetArgs {
     /// Profile name
     name: String,
+    /// Allow no change of the cluster or its schema registry
+    ///
+    /// Commands can then read records without a group, describe everything and make dry runs.
+    #[arg(long, conflicts_with = "read_write")]
+    read_only: bool,
+    /// Undo --read-only
+    #[arg(long)]
+    read_write: bool,
 }
 
 #[derive(clap::Args)]
@@ -60,14 +68,16 @@ struct ProfileRow<'a> {
     brokers: &'a str,
     properties: BTreeMap<String, String>,
     current: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    read_only: bool,
 }
 
 impl Row for ProfileRow<'_> {
     const HEADERS: &'static [&'static str] = &["profile", "brokers", "properties", "current"];
 
     fn cells(&self) -> Vec<String> {
-        let properties: Vec<String> =
-            self.properties.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let mut properties = Vec::from_iter(self.read_only.then(|| "(read-only)".to_owned()));
+        properties.extend(self.properties.iter().map(|(key, value)| format!("{key}={value}")));
         vec![
             self.name.to_owned(),
             self.brokers.to_owned(),
@@ -199,7 +209,13 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
             )
         };
         let properties = profile.properties.iter().map(display).collect_map();
-        report.add(ProfileRow { name, brokers: &profile.brokers, properties, current });
+        report.add(ProfileRow {
+            name,
+            brokers: &profile.brokers,
+            properties,
+            current,
+            read_only: profile.read_only,
+        });
     }
     report.finish()
 }
@@ -251,6 +267,7 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
             )));
         }
         let profile = file.profiles.entry(name.to_owned()).or_default();
+        profile.read_only = args.read_only || (profile.read_only && !args.read_write);
         if let Some(brokers) = brokers {
             if source == Some(&client_file.path) && !session::belong_to(brokers, profile) {
                 clear_properties(profile, name, &client_file, out);

@@ -168,24 +168,30 @@ fn parse_limit(text: &str) -> Result<(String, f64), Failure> {
 }
 
 fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
-    if let Some(user) =
-        args.entity.user.as_ref().filter(|user| user.ends_with('*') || user.starts_with("User:"))
+    let entity = args.entity.required()?;
+    check_names(&entity)?;
+    let limits: Vec<_> = args.limit.into_iter().map(|(key, value)| (key, Some(value))).collect();
+    let session = Session::open(ctx)?;
+    alter(&session, &entity, &limits, args.dry_run)
+}
+
+/// Rejects names that look like patterns or principals. A quota for them would have no effect.
+pub fn check_names(entity: &QuotaOwner) -> Result<(), Failure> {
+    let name = |kind: &str| entity.get(kind)?.as_ref();
+    if let Some(user) = name("user").filter(|user| user.ends_with('*') || user.starts_with("User:"))
     {
         let failure = Failure::usage(format!(
             "invalid --user '{user}': expected an exact user name, without 'User:' or wildcards"
         ));
-        return Err(failure.hint("use --user NAME, or --user-defaults for all users").into());
+        return Err(failure.hint("use --user NAME, or --user-defaults for all users"));
     }
-    if let Some(id) = args.entity.client_id.as_ref().filter(|id| id.ends_with('*')) {
+    if let Some(id) = name("client-id").filter(|id| id.ends_with('*')) {
         let failure = Failure::usage(format!(
             "invalid --client-id '{id}': expected an exact client id, without wildcards"
         ));
-        return Err(failure.hint("use --client-defaults for all clients").into());
+        return Err(failure.hint("use --client-defaults for all clients"));
     }
-    let entity = args.entity.required()?;
-    let limits: Vec<_> = args.limit.into_iter().map(|(key, value)| (key, Some(value))).collect();
-    let session = Session::open(ctx)?;
-    alter(&session, &entity, &limits, args.dry_run)
+    Ok(())
 }
 
 fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
@@ -264,7 +270,7 @@ impl EntityArgs {
     }
 }
 
-fn describe_entity(entity: &QuotaOwner) -> String {
+pub fn describe_entity(entity: &QuotaOwner) -> String {
     let components = entity.iter().map(|(kind, name)| {
         name.as_ref()
             .map_or_else(|| format!("the default {kind}"), |name| format!("{kind} '{name}'"))

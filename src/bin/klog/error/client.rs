@@ -72,6 +72,7 @@ pub fn from_client(error: &ClientError, message: String) -> Failure {
             .hint("see 'klog topic offsets' for the available offsets"),
         ClientError::Config(error) => from_property(error, message),
         ClientError::Usage(_) | ClientError::TopicName(_) => Failure::usage(message),
+        ClientError::ReadOnly { .. } => failed(Code::ReadOnly).hint(super::READ_ONLY_HINT),
         ClientError::RecordTooLarge { .. } => failed(Code::Kafka(ErrorCode::MessageTooLarge))
             .hint("raise the limit with -X max.request.size=BYTES"),
         ClientError::Fenced { .. } => failed(Code::Fenced).hint(

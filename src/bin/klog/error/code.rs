@@ -53,6 +53,7 @@ codes! {
     NoThreads "no_threads" "Threads cannot be started";
     NoHome "no_home" "`HOME` is not set";
     UnknownProfile "unknown_profile" "No such profile";
+    ReadOnly "read_only" "The profile is read-only";
     UnknownProperty "unknown_property" "The profile lacks the property";
 
     // Connections
@@ -82,7 +83,8 @@ codes! {
     NotMoved "not_moved" "A reassignment failed";
     NotDone "not_done" "A reassignment is still running";
     NotDeleted "not_deleted" "`--prune` was skipped after a failure";
-    Impossible "impossible" "A topic cannot be changed as the file says";
+    Impossible "impossible" "The cluster cannot be changed as the file says";
+    LockedOut "locked_out" "The plan would lock out the user who runs it";
     StateTopic "state_topic" "A service keeps its state in the topic";
     CleanupPolicy "cleanup_policy" "The topic's `cleanup.policy` forbids it";
     NoTimestamps "no_timestamps" "The records have no timestamps";

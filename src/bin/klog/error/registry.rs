@@ -43,6 +43,7 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
                 }
             })
         }
+        RegistryError::ReadOnly { .. } => failed(Code::ReadOnly).hint(super::READ_ONLY_HINT),
         RegistryError::Rejected { status: 401, .. } => failed(Code::RegistryUnauthorized).hint(
             "set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property \
              basic.auth.user.info or bearer.auth.token",

@@ -322,6 +322,8 @@ fn configure(ctx: &Context, given: Sources<'_>, chosen: Brokers) -> anyhow::Resu
     out.debug(format!("brokers {} ({})", chosen.list, chosen.source));
     let mut client = parse_brokers(&chosen.list, &chosen.source.to_string())?;
 
+    client.read_only = profile.is_some_and(|profile| profile.read_only);
+
     let is_tunneled = has_tunnel(ctx, profile);
     let generated_user = if is_tunneled { None } else { apply_local_cluster(ctx, &mut client) };
     for (key, value) in command.defaults {

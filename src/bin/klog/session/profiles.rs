@@ -34,6 +34,9 @@ pub struct Profile {
     /// The value of `bootstrap.servers`. The file may also give it as a list.
     #[serde(deserialize_with = "text_or_list")]
     pub brokers: String,
+    /// Whether commands may change neither the cluster nor its schema registry.
+    #[serde(default, rename = "read-only", skip_serializing_if = "std::ops::Not::not")]
+    pub read_only: bool,
     /// Client properties under Kafka's names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub properties: BTreeMap<String, String>,

@@ -26,6 +26,7 @@ struct Source {
     name: String,
     properties: Vec<(String, String)>,
     proxy: Option<String>,
+    is_read_only: bool,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -49,7 +50,7 @@ impl Source {
         let proxy =
             properties.iter().rfind(|(key, _)| key == Property::PROXY).map(|(_, url)| url.clone());
         properties.retain(|(key, value)| is_property(key) && !value.is_empty());
-        Source { kind, name: name.into(), properties, proxy }
+        Source { kind, name: name.into(), properties, proxy, is_read_only: false }
     }
 
     fn url(&self) -> Option<&str> {
@@ -205,6 +206,8 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         }
     };
 
+    config.read_only = sources.iter().any(|source| source.is_read_only);
+
     // A stored secret goes only to a registry that is stored with it, or that the command line
     // names.
     let is_from_elsewhere = with_url.is_some_and(|(_, source)| {
@@ -338,6 +341,7 @@ fn sources(
             format!("the profile '{}'", selected.name),
             profile.properties.clone(),
         );
+        let source = Source { is_read_only: profile.read_only, ..source };
         // An explicit --profile takes precedence over the environment.
         sources.insert(sources.len() - usize::from(selected.explicit), source);
     }

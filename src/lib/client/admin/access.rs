@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
-use crate::client::{Effect, Target};
+use crate::client::{AuthFailure, Client, Effect, LoginMechanism, Target};
 use crate::host;
 use crate::protocol::api::k48_describe_client_quotas::{
     DescribeClientQuotasRequest, RequestComponent,
@@ -19,7 +19,7 @@ use crate::protocol::api::k50_describe_user_scram_credentials::{
 use crate::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestDeletion, RequestUpsertion,
 };
-use crate::security::Mechanism;
+use crate::security::{Mechanism, Password, SaslMechanism};
 use crate::types::{CollectMap as _, OrderBy as _};
 
 /// The parameters of a user's SCRAM credential.
@@ -132,6 +132,29 @@ impl Admin {
             .next()
             .map(|result| (result.error_code, result.error_message));
         ClientError::check_item(|| subject(user), result)
+    }
+
+    /// Signs in as `user` on a new connection, and returns whether the broker accepts the password.
+    /// Returns `None` if the listener does not offer the mechanism. SCRAM never sends the password.
+    pub async fn accepts_password(
+        &self,
+        user: &str,
+        password: &Password,
+        mechanism: Mechanism,
+    ) -> Result<Option<bool>, ClientError> {
+        let mut config = self.client.config().clone();
+        if !config.security.login {
+            return Ok(None);
+        }
+        config.security.replace_credentials(user.to_owned(), password.clone());
+        config.security.mechanism = Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism)));
+        match Box::pin(Client::connect(config)).await {
+            Ok(_) => Ok(Some(true)),
+            Err(ClientError::Login { cause, .. }) => {
+                Ok((cause == Some(AuthFailure::Credentials)).then_some(false))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Returns the quotas of all entities that match every component of `of`.

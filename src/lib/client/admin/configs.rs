@@ -12,6 +12,7 @@ use crate::protocol::api::k44_incremental_alter_configs::{
     IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse, RequestConfig as AlterOnWire,
     RequestResource as AlterResource,
 };
+use crate::protocol::api::k74_list_config_resources::ListConfigResourcesRequest;
 use crate::protocol::error::ErrorCode;
 use crate::types::{BrokerId, CollectMap as _, OrderBy as _};
 
@@ -278,6 +279,16 @@ impl Admin {
     /// Returns a group's configs, sorted by name. They exist independently of the group.
     pub async fn group_configs(&self, group: &str) -> Result<Vec<ConfigEntry>, ClientError> {
         self.configs_of(ConfigResource::group(group), false).await
+    }
+
+    /// Returns the groups that have configs of their own. Apache Kafka supports this from 4.1.
+    pub async fn groups_with_configs(&self) -> Result<Vec<String>, ClientError> {
+        let request =
+            ListConfigResourcesRequest { resource_types: vec![ConfigKind::Group.to_wire()] };
+        let request = self.client.request(Target::Any, &request);
+        let response = request.retry(|response| response.error_code).send().await?;
+        ClientError::check(|| "group configs".to_owned(), response.error_code, None)?;
+        Ok(response.config_resources.into_iter().map(|group| group.resource_name).collect())
     }
 
     /// Like [`Admin::alter_configs`], for a group.

@@ -39,8 +39,9 @@ impl Admin {
             .collect())
     }
 
-    /// Like [`Admin::topic_operations`], for the cluster.
-    pub(crate) async fn cluster_operations(&self) -> Result<Vec<AclOperation>, ClientError> {
+    /// Returns the operations on the cluster that this client is allowed. Without `Describe`, there
+    /// are none.
+    pub async fn cluster_operations(&self) -> Result<Vec<AclOperation>, ClientError> {
         let request = DescribeClusterRequest {
             include_cluster_authorized_operations: true,
             ..DescribeClusterRequest::default()

@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::environment::User;
-use crate::client::Password;
+use super::entries::User;
 use crate::cluster::security::credentials::USER;
 use crate::cluster::system::ports::{self, HOST, PortError};
 use crate::cluster::system::spawn;
@@ -185,10 +184,7 @@ impl Environment {
             let reason = format!("the user name '{USER}' is reserved for the generated super user");
             return Err(ClusterError::Description { path: path.to_owned(), reason });
         }
-        let users = users
-            .iter()
-            .map(|(name, password)| User { name: name.clone(), password: Password::new(password) })
-            .collect();
+        let users = users.iter().map(|(name, password)| User::new(name, password)).collect();
         Ok(Environment { changes, path: path.to_owned(), users, ..Environment::default() })
     }
 }

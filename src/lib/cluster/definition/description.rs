@@ -13,7 +13,7 @@
 //!   orders: {partitions: 6, replicas: 3, configs: {retention.ms: 86400000}}
 //! ```
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -21,6 +21,7 @@ use std::str::FromStr;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
+use super::entries::unquoted;
 use crate::cluster::ClusterError;
 use crate::config::yaml::{self, Scalar};
 use crate::config::{self, Scope};
@@ -86,6 +87,14 @@ pub struct Topic {
     /// Topic configs.
     pub configs: BTreeMap<String, String>,
 }
+
+/// The configs of one group. They are not validated, because other brokers know other keys.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(transparent)]
+pub struct GroupConfigs(
+    #[serde(deserialize_with = "unchecked_keys", serialize_with = "unquoted")]
+    pub  BTreeMap<String, String>,
+);
 
 impl PortChoice {
     /// Parses a port number or `auto`. Port 0 also means `auto`.
@@ -225,9 +234,7 @@ impl<'de> Visitor<'de> for ConfigsVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut settings = BTreeMap::new();
-        while let Some(name) = map.next_key_seed(NameSeed(|name: &str| {
-            reject_duplicate(name, settings.contains_key(name))
-        }))? {
+        while let Some(name) = map.next_key::<String>()? {
             let checked = |text: &str| {
                 let checked = match self.scope {
                     Some(Scope::Broker) => config::check_start(&name, text),
@@ -249,9 +256,10 @@ impl<'de> Visitor<'de> for ConfigsVisitor {
     }
 }
 
-/// Rejects a duplicate key, which would otherwise silently replace the first value.
-fn reject_duplicate(name: &str, is_duplicate: bool) -> Result<String, String> {
-    if is_duplicate { Err(format!("duplicate key '{name}'")) } else { Ok(name.to_owned()) }
+fn unchecked_keys<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, String>, D::Error> {
+    deserializer.deserialize_any(ConfigsVisitor { scope: None })
 }
 
 /// Parses a YAML document whose only key is `topics`, in the format of `cluster.yaml`.
@@ -292,13 +300,10 @@ impl<'de, const IS_FOR_KLOG: bool> Visitor<'de> for TopicsVisitor<IS_FOR_KLOG> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let mut topics = Vec::new();
-        let mut names = BTreeSet::new();
-        let mut name_of = |name: &str| {
-            let topic = TopicName::new(name).map_err(|error| error.to_string())?;
-            let is_new = names.insert(topic);
-            reject_duplicate(name, !is_new)
+        let name_of = |name: &str| {
+            TopicName::new(name).map(|_| name.to_owned()).map_err(|error| error.to_string())
         };
-        while let Some(name) = map.next_key_seed(NameSeed(&mut name_of))? {
+        while let Some(name) = map.next_key_seed(NameSeed(name_of))? {
             let DescribedTopic { partitions, replicas, configs } =
                 map.next_value::<Option<DescribedTopic<IS_FOR_KLOG>>>()?.unwrap_or_default();
             topics.push(Topic { name, partitions, replicas, configs });

@@ -1,15 +1,15 @@
 //! The parts of `cluster.yaml` beyond nodes and topics: options, users, ACLs, schemas, seed files,
 //! traffic and request faults.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer};
 
-use super::description::{self, NameSeed};
+use super::description::{self, GroupConfigs, NameSeed};
+use super::entries::{self, AclEntry, Names, QuotaEntry, SchemaEntry, User, command_line, names};
 use crate::broker::fault::FaultSpec;
-use crate::client::Password;
 use crate::cluster::security::credentials::USER;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::{
@@ -31,6 +31,8 @@ pub struct Environment {
     pub(in crate::cluster) users: Vec<User>,
     pub(in crate::cluster) acls: Vec<AclEntry>,
     pub(in crate::cluster) schemas: Vec<SchemaEntry>,
+    pub(in crate::cluster) quotas: Vec<QuotaEntry>,
+    pub(in crate::cluster) group_configs: BTreeMap<String, GroupConfigs>,
     pub(in crate::cluster) seeds: Vec<Seed>,
     pub(in crate::cluster) traffic: Vec<Seed>,
     pub(in crate::cluster) faults: Vec<FaultSpec>,
@@ -57,50 +59,12 @@ struct ClusterFile {
     users: Option<Vec<User>>,
     acls: Option<Vec<AclEntry>>,
     schemas: Option<Vec<SchemaEntry>>,
+    quotas: Option<Vec<QuotaEntry>>,
+    #[serde(rename = "group-configs")]
+    group_configs: Option<BTreeMap<String, GroupConfigs>>,
     seeds: Option<Vec<Seed>>,
     traffic: Option<Vec<Seed>>,
     faults: Option<Vec<FaultSpec>>,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-#[serde(untagged)]
-enum Names {
-    One(String),
-    Many(Vec<String>),
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct User {
-    pub name: String,
-    #[serde(deserialize_with = "password")]
-    pub password: Password,
-}
-
-/// The arguments of one `klog acl add`.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-pub struct AclEntry {
-    user: Option<Names>,
-    allow: Option<Names>,
-    deny: Option<Names>,
-    topic: Option<Names>,
-    group: Option<Names>,
-    txn_id: Option<Names>,
-    #[serde(default)]
-    cluster: bool,
-    from: Option<String>,
-}
-
-/// The arguments of one `klog schema register`.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SchemaEntry {
-    pub subject: String,
-    file: String,
-    r#type: Option<String>,
-    reference: Option<Names>,
-    pub compatibility: Option<String>,
 }
 
 /// The arguments of one `klog produce`, which loads seed records or makes traffic.
@@ -177,7 +141,7 @@ impl Environment {
             .map_err(|reason| ClusterError::Description { path: path.to_owned(), reason })
     }
 
-    fn parse(text: &str, path: &Path) -> Result<(Description, Environment), String> {
+    pub(super) fn parse(text: &str, path: &Path) -> Result<(Description, Environment), String> {
         let file: ClusterFile = config::yaml::read(text)?;
         let has_acls = file.acls.is_some();
         let mut environment = Environment {
@@ -186,6 +150,8 @@ impl Environment {
             users: file.users.unwrap_or_default(),
             acls: file.acls.unwrap_or_default(),
             schemas: file.schemas.unwrap_or_default(),
+            quotas: file.quotas.unwrap_or_default(),
+            group_configs: file.group_configs.unwrap_or_default(),
             seeds: file.seeds.unwrap_or_default(),
             traffic: file.traffic.unwrap_or_default(),
             faults: file.faults.unwrap_or_default(),
@@ -218,28 +184,11 @@ impl Environment {
     }
 
     fn validate(&self) -> Result<(), String> {
-        let mut seen = BTreeSet::new();
-        for (index, User { name, .. }) in self.users.iter().enumerate() {
-            if name.is_empty() {
-                return Err(format!("users[{index}]: the name is empty"));
-            }
-            if name == USER {
-                return Err(format!(
-                    "users[{index}]: the name '{USER}' is reserved for the generated super user"
-                ));
-            }
-            let is_new = seen.insert(name);
-            if !is_new {
-                return Err(format!("users[{index}]: duplicate user '{name}'"));
-            }
-        }
-
-        if let Some(index) = self
-            .acls
-            .iter()
-            .position(|acl| names(&acl.allow).is_empty() == names(&acl.deny).is_empty())
-        {
-            return Err(format!("acls[{index}]: list the operations in either 'allow' or 'deny'"));
+        entries::validate(&self.users, &self.acls, &self.schemas)?;
+        if let Some(index) = self.users.iter().position(|user| user.name == USER) {
+            return Err(format!(
+                "users[{index}]: the name '{USER}' is reserved for the generated super user"
+            ));
         }
         for (index, fault) in self.faults.iter().enumerate() {
             fault.parse().map_err(|reason| format!("faults[{index}]: {reason}"))?;
@@ -264,7 +213,7 @@ impl Environment {
         }
 
         let seed_files = self.seeds.iter().chain(&self.traffic).flat_map(|seed| &seed.file);
-        let schema_files = self.schemas.iter().map(|schema| &schema.file);
+        let schema_files = self.schemas.iter().flat_map(|schema| &schema.file);
         for file in schema_files.chain(seed_files) {
             let path = self.directory().join(file);
             path.metadata().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
@@ -278,17 +227,29 @@ impl Environment {
         resolve: &dyn Fn(&str) -> Result<String, String>,
     ) -> Result<(), ClusterError> {
         for (index, user) in self.users.iter_mut().enumerate() {
-            let invalid = |why: &str| ClusterError::Description {
+            user.resolve_password(resolve).map_err(|why| ClusterError::Description {
                 path: self.path.clone(),
                 reason: format!("users[{index}].password: {why}"),
-            };
-            let password = resolve(user.password.reveal()).map_err(|why| invalid(&why))?;
-            if password.is_empty() {
-                return Err(invalid("the referenced secret is empty"));
-            }
-            user.password = Password::new(password);
+            })?;
         }
         Ok(())
+    }
+
+    /// Returns the users that are not created, because the file has no password for them.
+    pub fn users_without_password(&self) -> Vec<&str> {
+        self.users
+            .iter()
+            .filter(|user| user.password.is_none())
+            .map(|user| user.name.as_str())
+            .collect()
+    }
+
+    /// Returns whether the file declares anything that `klog apply` sets up in a local cluster.
+    pub(in crate::cluster) fn needs_apply(&self) -> bool {
+        !(self.acls.is_empty()
+            && self.schemas.is_empty()
+            && self.quotas.is_empty()
+            && self.group_configs.is_empty())
     }
 
     /// Returns the directory that paths in the file are relative to.
@@ -313,33 +274,6 @@ impl ClusterFile {
         }
         changes.extend(self.registry_authorize.map(OptionChange::RegistryAuthorize));
         Ok(changes)
-    }
-}
-
-impl AclEntry {
-    pub fn arguments(&self) -> Vec<String> {
-        let mut args = vec!["acl", "add"];
-        if self.cluster {
-            args.push("--cluster");
-        }
-        if !names(&self.deny).is_empty() {
-            args.push("--deny");
-        }
-        let flags = [
-            ("user", names(&self.user)),
-            ("topic", names(&self.topic)),
-            ("group", names(&self.group)),
-            ("txn-id", names(&self.txn_id)),
-            ("from", self.from.as_slice()),
-        ];
-        command_line(&args, &flags, &[names(&self.allow), names(&self.deny)].concat())
-    }
-}
-
-impl SchemaEntry {
-    pub fn arguments(&self) -> Vec<String> {
-        let flags = [("type", self.r#type.as_slice()), ("reference", names(&self.reference))];
-        command_line(&["schema", "register"], &flags, &[self.subject.clone(), self.file.clone()])
     }
 }
 
@@ -436,36 +370,6 @@ impl Seed {
             _ => Input::Lines,
         }
     }
-}
-
-/// Builds arguments in which no value can be mistaken for a flag.
-pub fn command_line(
-    args: &[&str],
-    flags: &[(&str, &[String])],
-    operands: &[String],
-) -> Vec<String> {
-    let flags = flags
-        .iter()
-        .flat_map(|(flag, values)| values.iter().map(move |value| format!("--{flag}={value}")));
-    args.iter()
-        .map(ToString::to_string)
-        .chain(flags)
-        .chain(["--".to_owned()])
-        .chain(operands.iter().cloned())
-        .collect()
-}
-
-fn names(names: &Option<Names>) -> &[String] {
-    match names {
-        None => &[],
-        Some(Names::One(name)) => std::slice::from_ref(name),
-        Some(Names::Many(names)) => names,
-    }
-}
-
-fn password<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Password, D::Error> {
-    let text = Option::<String>::deserialize(deserializer)?.filter(|text| !text.is_empty());
-    text.map(Password::new).ok_or_else(|| serde::de::Error::custom("the password is empty"))
 }
 
 fn topic_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TopicName, D::Error> {

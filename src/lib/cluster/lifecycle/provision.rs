@@ -1,17 +1,20 @@
-//! Creates the ACLs, users, schemas and seed records of `cluster.yaml` in a running cluster.
-//! Most steps run klog's own subcommands, so the file accepts the same input as the command line.
+//! Sets up a running cluster as `cluster.yaml` declares. `klog apply` and `klog produce` do most of
+//! it, so the file means the same here as on any other cluster.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::process::Stdio;
 
+use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
 use crate::client::{
     Client, CredentialChange, ErrorCode, Isolation, Mechanism, OffsetSpec, PartitionInfo,
 };
-use crate::cluster::definition::environment::{AUTHORIZER, command_line};
+use crate::cluster::definition::entries::{AclEntry, Binding};
+use crate::cluster::definition::environment::AUTHORIZER;
+use crate::cluster::definition::resources::Resources;
 use crate::cluster::monitor::probe::{self, NodeAddress};
 use crate::cluster::store::home::{GRANTS, SEEDING, io_error_at};
 use crate::cluster::store::recovery;
@@ -26,12 +29,18 @@ use crate::types::{Offset, TopicName, TopicPartition};
 const USER_GRANT: &str = "user create ";
 /// Starts a line of [`GRANTS`] that has the arguments of an ACL.
 const ACL_GRANT: &str = "acl add --";
+/// Starts a line of [`GRANTS`] that has a [`Binding`] as JSON.
+const BINDING_GRANT: &str = "acl binding ";
 
 impl Environment {
     /// Describes each of the file's users and ACLs as a line of [`GRANTS`].
     fn grants(&self) -> Vec<String> {
         let users = self.users.iter().map(|user| format!("{USER_GRANT}{}", user.name));
-        users.chain(self.acls.iter().map(|acl| acl.arguments().join(" "))).collect()
+        let line = |acl: &AclEntry| match &acl.binding {
+            Some(binding) => format!("{BINDING_GRANT}{}", serde_json::json!(binding)),
+            None => acl.arguments().join(" "),
+        };
+        users.chain(self.acls.iter().map(line)).collect()
     }
 
     /// Checks that the cluster has the options that the file relies on.
@@ -102,6 +111,14 @@ impl Provisioner<'_> {
 
     /// Removes exactly the ACLs that a line of [`GRANTS`] added.
     async fn remove_acl(&self, grant: &str) -> Result<(), ClusterError> {
+        if let Some(json) = grant.strip_prefix(BINDING_GRANT) {
+            let acl =
+                serde_json::from_str(json).ok().and_then(|binding: Binding| binding.to_acl().ok());
+            let state = &self.cluster.state;
+            let client = state.connect_launcher(&state.brokers()).await?;
+            let results = client.admin().delete_acls(acl.as_slice()).await?;
+            return Ok(results.into_iter().try_for_each(|(_, result)| result)?);
+        }
         let parts = grant.strip_prefix(ACL_GRANT).and_then(|rest| rest.rsplit_once(" -- "));
         let Some((flags, operations)) = parts else { return Ok(()) };
         let mut flags: Vec<&str> = flags.split(" --").collect();
@@ -112,7 +129,7 @@ impl Provisioner<'_> {
         };
         let context = format!("cannot undo '{grant}', which is no longer in the file");
         // `acl remove` fails for an ACL that is already gone.
-        self.klog(&context, arguments("add", &flags)).await?;
+        self.klog(&context, arguments("add", &flags), "").await?;
 
         // An omitted filter would match other ACLs too.
         if !flags.contains(&"deny") {
@@ -122,17 +139,27 @@ impl Provisioner<'_> {
             flags.push("from=*");
         }
         flags.push("yes");
-        self.klog(&context, arguments("remove", &flags)).await
+        self.klog(&context, arguments("remove", &flags), "").await
     }
 
     pub async fn run(&self) -> Result<(), ClusterError> {
         let Cluster { home, state, .. } = self.cluster;
-        for (index, acl) in self.environment.acls.iter().enumerate() {
-            self.klog(&format!("cannot add acls[{index}]"), acl.arguments()).await?;
+        if self.environment.needs_apply() {
+            let Environment { acls, schemas, quotas, group_configs, .. } = self.environment;
+            let resources = Resources {
+                acls: Some(acls.clone()),
+                quotas: Some(quotas.clone()),
+                group_configs: Some(group_configs.clone()),
+                schemas: Some(schemas.clone()),
+                ..Resources::default()
+            };
+            let arguments = ["apply", "--file=-", "--yes", "--quiet"].map(str::to_owned);
+            self.klog("cannot apply the file", arguments.into(), &resources.to_yaml()).await?;
         }
 
         // Users come after the ACLs: once a node has applied a user, it also has the earlier ACLs.
         for user in &self.environment.users {
+            let Some(password) = &user.password else { continue };
             let nodes: Vec<NodeAddress> = state
                 .nodes
                 .iter()
@@ -140,18 +167,8 @@ impl Provisioner<'_> {
                 .map(|node| NodeAddress::of(state, node))
                 .collect();
             let secret = home.secret()?;
-            let set = probe::set_password(&nodes, &secret, &user.name, &user.password).await;
+            let set = probe::set_password(&nodes, &secret, &user.name, password).await;
             set.map_err(|why| self.failed(format!("cannot create user '{}': {why}", user.name)))?;
-        }
-
-        for schema in &self.environment.schemas {
-            let context = format!("cannot register subject '{}'", schema.subject);
-            if let Some(level) = &schema.compatibility {
-                let operands = [schema.subject.clone(), level.clone()];
-                let arguments = command_line(&["schema", "compatibility"], &[], &operands);
-                self.klog(&context, arguments).await?;
-            }
-            self.klog(&context, schema.arguments()).await?;
         }
 
         if !self.environment.seeds.is_empty() {
@@ -202,12 +219,17 @@ impl Provisioner<'_> {
             let source = seed.file.as_ref().or(seed.value_schema.as_ref());
             let source = source.map_or("", String::as_str);
             let context = format!("cannot seed topic '{topic}' from {source}");
-            self.klog(&context, seed.arguments()).await?;
+            self.klog(&context, seed.arguments(), "").await?;
         }
         Ok(())
     }
 
-    async fn klog(&self, context: &str, arguments: Vec<String>) -> Result<(), ClusterError> {
+    async fn klog(
+        &self,
+        context: &str,
+        arguments: Vec<String>,
+        input: &str,
+    ) -> Result<(), ClusterError> {
         let mut command = Command::new(self.program);
         terminate_with_parent(command.as_std_mut());
         command
@@ -218,10 +240,17 @@ impl Provisioner<'_> {
         command
             .env_clear()
             .envs(spawn::client_environment(&self.cluster.home))
-            .stdin(Stdio::null())
+            .stdin(if input.is_empty() { Stdio::null() } else { Stdio::piped() })
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
             .kill_on_drop(true);
 
-        let output = command.output().await.map_err(io_error_at(self.program))?;
+        let mut child = command.spawn().map_err(io_error_at(self.program))?;
+        if let Some(mut stdin) = child.stdin.take() {
+            // If the child has exited, its own error says more.
+            let _ = stdin.write_all(input.as_bytes()).await;
+        }
+        let output = child.wait_with_output().await.map_err(io_error_at(self.program))?;
         if !output.status.success() {
             let stderr = String::from_utf8_lossy(&output.stderr);
             return Err(self.failed(format!("{context}:\n{}", stderr.trim_end())));

@@ -14,8 +14,7 @@ use super::provision::Provisioner;
 use super::start::{self, PreviousState, StartGuard};
 use crate::broker::StoredMetadata;
 use crate::broker::log::DataDir;
-use crate::client::Password;
-use crate::cluster::definition::environment::User;
+use crate::cluster::definition::entries::User;
 use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::security::credentials::PASSWORD;
 use crate::cluster::store::home::{DEFINITION, SCHEMA_IDS, SEEDING, io_error_at};
@@ -72,10 +71,8 @@ impl Home {
             .unwrap_or_default();
 
         let Some(file) = file else {
-            let users = users
-                .into_iter()
-                .map(|(name, password)| User { name, password: Password::new(password) })
-                .collect();
+            let users =
+                users.into_iter().map(|(name, password)| User::new(&name, &password)).collect();
             return Ok((None, topics, Environment { users, ..Environment::default() }));
         };
 
@@ -109,14 +106,14 @@ impl Home {
         plan: &Plan,
         environment: &Environment,
     ) -> Result<(), ClusterError> {
-        let Environment { path, users, acls, schemas, seeds, .. } = environment;
+        let Environment { path, users, seeds, .. } = environment;
         if path.as_os_str().is_empty() && plan.topics.is_empty() {
             return Ok(());
         }
 
         // A pipe or a converted file of another format cannot be read again, so its topics and
         // users are saved instead.
-        let needs_file = !(acls.is_empty() && schemas.is_empty() && seeds.is_empty());
+        let needs_file = environment.needs_apply() || !seeds.is_empty();
         let file = std::path::absolute(path)
             .ok()
             .filter(|file| needs_file || can_read_again(file) && Environment::read(file).is_ok());
@@ -124,9 +121,13 @@ impl Home {
         // take topics as flags.
         let topics =
             if file.is_none() || plan.owner.is_some() { plan.topics.clone() } else { Vec::new() };
-        let credentials = |user: &User| (user.name.clone(), user.password.reveal().to_owned());
-        let users =
-            if file.is_none() { users.iter().map(credentials).collect() } else { Vec::new() };
+        let credentials =
+            |user: &User| Some((user.name.clone(), user.password.as_ref()?.reveal().to_owned()));
+        let users = if file.is_none() {
+            users.iter().filter_map(credentials).collect()
+        } else {
+            Vec::new()
+        };
 
         let text = serde_json::to_string(&SavedDefinition { file, topics, users })
             .map_err(io::Error::other);
@@ -187,8 +188,7 @@ impl Cluster {
         let current = self.read_metadata(parent).map_err(io_error_at(parent))?;
         self.write_metadata(&current.emptied().replacing(&current), &staged.dir)?;
 
-        let Environment { users, acls, schemas, .. } = environment;
-        if topics.is_empty() && users.is_empty() && acls.is_empty() && schemas.is_empty() {
+        if topics.is_empty() && environment.users.is_empty() && !environment.needs_apply() {
             return Ok(staged);
         }
 

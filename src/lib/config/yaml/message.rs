@@ -1,19 +1,12 @@
-//! Formats the errors of serde_yaml without revealing passwords.
+//! Formats the errors in a YAML file without revealing passwords.
 
-use super::nesting;
-
-pub const TOO_MANY_ALIASES: &str = "the aliases expand too often";
-
-/// Formats an error from parsing the YAML text `file`, with its location. The message is cut off
+/// Formats an error in the YAML text `file`, with its location. The message is cut off
 /// where it would reveal a password.
 ///
 /// If a user writes `sasl.password=…` instead of `sasl.password: …`, YAML sees a single string or
 /// key, which the error would quote.
-pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
-    let mut message = error
-        .to_string()
-        .replace("repetition limit exceeded", TOO_MANY_ALIASES)
-        .replace("recursion limit exceeded", nesting::TOO_DEEP);
+pub fn problem(file: &str, message: &str, line: usize, column: usize) -> String {
+    let mut message = message.to_owned();
     // serde's derived messages name Rust types.
     for (phrase, plain) in [
         ("expected struct ", "expected a mapping"),
@@ -54,20 +47,15 @@ pub fn problem(file: &str, error: &serde_yaml::Error) -> String {
         message = format!("{}…: write a colon and a space between key and value", &message[..end]);
     }
 
-    match error.location().and_then(|at| file.lines().nth(at.line().saturating_sub(1))) {
+    message += &format!(" at line {line} column {column}");
+    match file.lines().nth(line.saturating_sub(1)) {
         Some(line) if line.trim_start_matches(' ').starts_with('\t') => {
             message += " (indent with spaces, not tabs)"
         }
         Some(line) if line.contains('\u{a0}') => message += " (the line contains a no-break space)",
         _ => {}
     }
-    match error.location() {
-        // serde_yaml omits the location if it is the first character.
-        Some(at) if !message.contains(" at line ") => {
-            format!("{message} at line {} column {}", at.line(), at.column())
-        }
-        Some(_) | None => message,
-    }
+    message
 }
 
 /// Returns the sorted positions at which a password or JAAS key ends.

@@ -1,14 +1,12 @@
 //! Reads every YAML file of klog: limits its size, expands aliases and `<<` merge keys, and gives
 //! each error a line.
 //!
-//! serde_yaml cannot merge while it deserializes, and its `Value` has neither positions nor the
-//! spelling of numbers. So `tree` parses the text into [`Node`]s, and `deserializer` reads types
-//! from those.
+//! `parse` builds a tree of [`Node`]s, and `deserializer` reads types from it. Unlike the values of
+//! serde_yaml, a node has its position and the spelling of a number.
 
-mod anchors;
 mod deserializer;
 mod message;
-mod nesting;
+mod parse;
 mod scalar;
 mod tree;
 
@@ -16,8 +14,9 @@ use std::marker::PhantomData;
 
 use serde::de::{DeserializeOwned, DeserializeSeed};
 
+pub use parse::documents;
 pub use scalar::Scalar;
-pub use tree::{Node, ScalarType, Value, documents};
+pub use tree::{Node, ScalarType, Value};
 
 /// As in Compose, top-level keys with this prefix only hold anchors.
 const EXTENSION_PREFIX: &str = "x-";
@@ -54,7 +53,10 @@ fn only_document(text: &str) -> Result<Node, String> {
 
 fn explain(text: &str, root: &Node, error: &deserializer::Error) -> String {
     let index = error.index.unwrap_or(root.index);
-    let message = tree::error_at(text, index, &error.message);
+    let (node, path) = root.find(index).unwrap_or((root, String::new()));
+    let path = path.strip_prefix('.').unwrap_or(&path);
+    let message = format!("{path}{}{}", if path.is_empty() { "" } else { ": " }, error.message);
+    let message = message::problem(text, &message, node.line.max(1), node.column.max(1));
     let is_top_level_key = match &root.value {
         Value::Map(entries) => entries.iter().any(|(key, _)| key.index == index),
         Value::Scalar(_) | Value::List(_) => false,

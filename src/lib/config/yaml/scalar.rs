@@ -22,7 +22,7 @@ const NEEDS_QUOTES: &str =
     "YAML would parse this string as a number and alter it; put it in quotes";
 
 /// Deserializes one value by passing its text to `parse`. That runs inside the visitor, so its
-/// errors get the value's line number. A duration such as `1d` is converted to the key's unit.
+/// errors get the value's line number. A duration or size is converted to the key's unit.
 pub struct Scalar<'a, F> {
     /// The key, for error messages.
     pub name: &'a str,

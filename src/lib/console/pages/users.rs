@@ -121,20 +121,27 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
              locked out. Sign in as another user to delete it"
         )));
     }
+    let admin = request.console.dedicated_client().await?.admin();
+    let acls = Box::pin(users::orphaned_acls(&admin, user, None)).await?;
     if !request.has("confirmed") {
+        let listed: Vec<String> = acls.iter().map(|acl| visible(&acl.to_string())).collect();
+        let with_acls = if acls.is_empty() {
+            String::new()
+        } else {
+            format!(" and its ACLs ({})", listed.join("; "))
+        };
         return render::confirm(
             format!(
-                "Delete user '{shown}'? Its clients cannot connect again. Its ACLs and quotas are \
-                 kept."
+                "Delete user '{shown}'{with_acls}? Its clients cannot connect again. Its quotas are kept."
             ),
             "on",
         );
     }
-    let admin = request.console.dedicated_client().await?.admin();
     let deleted = Box::pin(users::delete(&admin, user, None, false)).await?;
     if deleted.is_empty() {
         return Err(PageError::not_found(format!("user '{shown}' does not exist")));
     }
+    Box::pin(users::delete_acls(&admin, user, &acls)).await?;
     render::message(format!("Deleted user {shown}\n{}", request.command("user delete").arg(user)))
 }
 

@@ -2,7 +2,8 @@
 
 pub mod acls {
     pub use crate::tools::admin::acls::{
-        ANY, ESCAPED_STAR, applies_to_user, combine, display_name, is_for, principal_of, user_of,
+        ANY, ESCAPED_STAR, applies_to_user, combine, display_name, fetch_if_enabled, is_for,
+        names_user, principal_of, user_of,
     };
 }
 
@@ -63,13 +64,13 @@ pub mod topic_config {
     pub use crate::tools::admin::topic_config::{
         Configs, DESCRIBE_TIMEOUT, affects_retention, effective, effective_after, is_set_by,
         lower_defaults, lowered_default, may_retain_less, overrides, policy_of, retains_less,
-        value_after, values_equal,
+        value_after, value_in, values_equal,
     };
 }
 
 pub mod users {
     pub use crate::tools::admin::users::{
-        delete, fetch_credentials, new_credentials, set_password,
+        delete, delete_acls, fetch_credentials, new_credentials, orphaned_acls, set_password,
     };
 }
 

@@ -19,3 +19,8 @@ message! {
         resource_type: i8 => 1..; default 16,
     }
 }
+
+pub(super) fn beyond(request: &ListConfigResourcesRequest, version: i16) -> Option<&'static str> {
+    (version < 1 && !request.resource_types.is_empty())
+        .then_some("listing the groups that have configs")
+}

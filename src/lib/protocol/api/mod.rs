@@ -284,7 +284,7 @@ apis! {
     66 ListTransactions k66_list_transactions ListTransactionsRequest ListTransactionsResponse 0..=2 flexible 0 beyond;
     68 ConsumerGroupHeartbeat k68_consumer_group_heartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse 0..=1 flexible 0 beyond;
     69 ConsumerGroupDescribe k69_consumer_group_describe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse 0..=1 flexible 0;
-    74 ListConfigResources k74_list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse 0..=1 flexible 0;
+    74 ListConfigResources k74_list_config_resources ListConfigResourcesRequest ListConfigResourcesResponse 0..=1 flexible 0 beyond;
     75 DescribeTopicPartitions k75_describe_topic_partitions DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse 0..=0 flexible 0;
     76 ShareGroupHeartbeat k76_share_group_heartbeat ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse 1..=1 flexible 0;
     77 ShareGroupDescribe k77_share_group_describe ShareGroupDescribeRequest ShareGroupDescribeResponse 1..=1 flexible 0;

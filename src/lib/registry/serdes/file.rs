@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::imports::{self, read, type_by_extension};
 use super::payload::PayloadCodec;
 use super::{SerdeError, split_message};
+use crate::registry::declared::{DeclaredReference, DeclaredSchema, DeclaredText, Pin};
 use crate::registry::{
     Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, relative_to,
 };
@@ -160,6 +161,41 @@ impl SchemaFile {
         self.with_references(registry, subject, false)
     }
 
+    /// Appends each import to `entries`, under the subject that [`Self::register_imports`] uses.
+    /// Returns the schema itself, with `references` and those to its imports.
+    pub fn declare(
+        &self,
+        parent: &str,
+        mut references: Vec<DeclaredReference>,
+        entries: &mut Vec<DeclaredSchema>,
+    ) -> DeclaredText {
+        let mut known = references.iter().map(|it| (it.name.clone(), it.clone())).collect_map();
+        let imported_by =
+            |file: &SourceFile, known: &BTreeMap<String, DeclaredReference>| -> Vec<_> {
+                file.import_names.iter().filter_map(|name| known.get(name).cloned()).collect()
+            };
+        let schema_type = self.schema_type;
+        for (name, file) in &self.imports {
+            let text = DeclaredText {
+                schema_type,
+                schema: file.text.clone(),
+                references: imported_by(file, &known),
+            };
+            let subject = import_subject(name).to_owned();
+            let pin = Pin::Entry(entries.len());
+            entries.push(DeclaredSchema {
+                subject: relative_to(parent, &subject),
+                version: None,
+                level: None,
+                text: Some(text),
+            });
+            known.insert(name.clone(), DeclaredReference { name: name.clone(), subject, pin });
+        }
+        let imported = imported_by(&self.root, &known);
+        references.extend(imported.into_iter().filter(|it| matches!(it.pin, Pin::Entry(_))));
+        DeclaredText { schema_type, schema: self.root.text.clone(), references }
+    }
+
     fn with_references(
         &self,
         registry: &RegistryClient,
@@ -183,7 +219,7 @@ impl SchemaFile {
 
         for (name, file) in &self.imports {
             let text = text_of(file, &known);
-            let subject = name.trim_start_matches(['.', '/']);
+            let subject = import_subject(name);
             let target = relative_to(parent, subject);
             let found = if may_register {
                 let (version, _) = ensure_registered(registry, &target, &text, false)?;
@@ -319,6 +355,10 @@ pub fn ensure_registered(
         .ok_or(RegistryError::Malformed { url: registry.url().to_owned(), reason })?;
     let is_new = before.is_none_or(|before| before.subject != after.subject);
     Ok((after, is_new))
+}
+
+fn import_subject(name: &str) -> &str {
+    name.trim_start_matches(['.', '/'])
 }
 
 fn invalid(path: &Path, reason: &dyn Display) -> SerdeError {

@@ -17,6 +17,7 @@ use super::record::{Setting, StoredVersion};
 use super::request::{HIDDEN_SUBJECT, Request};
 use super::state::State;
 use super::{guid, metadata, settings};
+use crate::registry::level;
 use crate::registry::model::{SchemaText, Version, qualify, split_context};
 use crate::schema::{CompatibilityPolicy, Origin, Schema};
 
@@ -187,17 +188,13 @@ impl<'a> Candidate<'a> {
         } else {
             Vec::new()
         };
-        if level == "NONE" {
-            return Ok(reasons);
-        }
 
         let group = self.compatibility_group(&self.definition);
         let in_group = previous
             .iter()
             .rev()
             .filter(|stored| self.compatibility_group(&stored.definition) == group);
-        let checked_count = if level.ends_with("_TRANSITIVE") { usize::MAX } else { 1 };
-        for stored in in_group.take(checked_count) {
+        for stored in in_group.take(level::checked_count(level)) {
             reasons.extend(self.incompatibilities_with(stored, level)?);
             reasons.truncate(REASONS_MAX);
         }
@@ -229,17 +226,7 @@ impl<'a> Candidate<'a> {
         let new = self.parsed()?;
         let version = stored.version;
 
-        let mut reasons = Vec::new();
-        if !level.starts_with("FORWARD") {
-            for why in new.incompatibilities_under(policy, &old) {
-                reasons.push(format!("the new schema cannot read version {version}: {why}"));
-            }
-        }
-        if !level.starts_with("BACKWARD") {
-            for why in old.incompatibilities_under(policy, new) {
-                reasons.push(format!("version {version} cannot read the new schema: {why}"));
-            }
-        }
+        let reasons = level::conflicts(level, policy, new, &old, version);
 
         // A reason can quote the fields of a referenced schema.
         if !reasons.is_empty() && !self.may_read_references(stored) {

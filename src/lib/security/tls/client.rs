@@ -279,6 +279,8 @@ pub(crate) mod tests {
             ("limited", "beyond", "-", ""),
             ("limited", "beyond", "localhost", WRONG_NAME),
             ("powerless", "beyond", "-", UNKNOWN_ISSUER),
+            ("self-signed", "not-for-tls", "localhost", "InvalidPurpose"),
+            ("not-for-tls", "not-for-tls", "localhost", "InvalidPurpose"),
             ("client", "forged", "-", UNKNOWN_ISSUER),
             ("old-wildcard", "old-forged", "-", UNKNOWN_ISSUER),
         ] {

@@ -71,6 +71,9 @@ fn describe_certificate(error: &CertificateError) -> String {
         CertificateError::NotValidYetContext { not_before, .. } => {
             format!("the certificate is not valid before {}", date(*not_before))
         }
+        CertificateError::InvalidPurpose => {
+            "its keyUsage does not allow TLS; issue one with digitalSignature".to_owned()
+        }
         CertificateError::InvalidPurposeContext { .. } => error.to_string(),
         CertificateError::Other(other) => words(&other.0),
         error => words(error),

@@ -111,6 +111,9 @@ impl TrustedCertificates {
         verify_chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let Some(certificate) = parsed(end_entity) else { return verify_chain() };
+        if !may_be_used_for_tls(&certificate) {
+            return Err(CertificateError::InvalidPurpose.into());
+        }
         if self.certificates.contains(end_entity) {
             return verify_dates(&certificate, now);
         }
@@ -207,6 +210,16 @@ pub(super) fn parsed(der: &[u8]) -> Option<X509Certificate<'_>> {
 
 fn parse_v1(der: &[u8]) -> Option<X509Certificate<'_>> {
     parsed(der).filter(|certificate| certificate.version() == X509Version::V1)
+}
+
+/// Follows OpenSSL's rule for `keyUsage`, which rustls does not read.
+fn may_be_used_for_tls(certificate: &X509Certificate<'_>) -> bool {
+    certificate.key_usage().is_ok_and(|usage| {
+        usage.is_none_or(|usage| {
+            let usage = usage.value;
+            usage.digital_signature() || usage.key_encipherment() || usage.key_agreement()
+        })
+    })
 }
 
 /// Follows OpenSSL's rules. Without this check, a client whose own certificate is trusted could

@@ -3,7 +3,10 @@
 
 use std::net::IpAddr;
 
-use crate::client::{Acl, AclEntry, AclOperation, PatternType, Permission, ResourceKind};
+use crate::client::{
+    Acl, AclEntry, AclOperation, Admin, ClientError, ErrorCode, PatternType, Permission,
+    ResourceKind,
+};
 use crate::tools::ToolError;
 use crate::types::TopicName;
 
@@ -13,6 +16,19 @@ pub const ANY: &str = "*";
 pub const ESCAPED_STAR: &str = "\\*";
 /// The prefix of a user principal.
 pub const USER_PREFIX: &str = "User:";
+
+/// Fetches all ACLs. Brokers without an authorizer have none.
+pub async fn fetch_if_enabled(admin: &Admin) -> Result<Vec<Acl>, ClientError> {
+    match admin.describe_acls().await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(Vec::new()),
+        acls => acls,
+    }
+}
+
+/// Returns whether `acl` names exactly this user. The wildcard names nobody.
+pub fn names_user(acl: &Acl, user: &str) -> bool {
+    user != ANY && acl.rule.principal.strip_prefix(USER_PREFIX) == Some(user)
+}
 
 /// Returns an ACL for each valid combination of principal, resource and operation. Rejects input
 /// that would have no effect.

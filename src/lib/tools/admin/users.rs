@@ -1,7 +1,10 @@
 //! Sets and deletes the SCRAM credentials of users.
 
-use crate::client::{Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential};
-use crate::records::text::list_of;
+use super::acls;
+use crate::client::{
+    Acl, Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential,
+};
+use crate::records::text::{list_of, shell_quote};
 use crate::tools::{Reporter, ToolError};
 
 const DEFAULT_ITERATIONS: i32 = 4096;
@@ -66,6 +69,36 @@ pub async fn set_password(
         }
     }
     Ok(())
+}
+
+/// Returns the ACLs that must go with the credentials that [`delete`] removes. A later user of the
+/// same name would get their rights. A user who keeps a credential keeps the ACLs.
+pub async fn orphaned_acls(
+    admin: &Admin,
+    user: &str,
+    only: Option<Mechanism>,
+) -> Result<Vec<Acl>, ClientError> {
+    let existing = fetch_credentials(admin, user).await?;
+    if existing.is_empty()
+        || existing.iter().any(|it| only.is_some_and(|only| only != it.mechanism))
+    {
+        return Ok(Vec::new());
+    }
+    let mut acls = acls::fetch_if_enabled(admin).await?;
+    acls.retain(|acl| acls::names_user(acl, user));
+    Ok(acls)
+}
+
+/// Deletes the [`orphaned_acls`] of a user who has been deleted.
+pub async fn delete_acls(admin: &Admin, user: &str, acls: &[Acl]) -> Result<(), ToolError> {
+    let deleted = admin.delete_acls(acls).await;
+    let deleted =
+        deleted.and_then(|results| results.into_iter().try_for_each(|(_, result)| result));
+    deleted.map_err(|error| {
+        ToolError::from(error)
+            .context(format!("user '{user}' was deleted, but its ACLs remain"))
+            .hint(format!("run: klog acl remove --user {}", shell_quote(user)))
+    })
 }
 
 /// Deletes a user's credential for one mechanism or for all, and returns the mechanisms that had

@@ -123,6 +123,8 @@ fn cluster_file_reference_lists_every_key() {
         ("Topics", "topics: {orders: {unknown: 1}}"),
         ("Users", "users: [{unknown: 1}]"),
         ("ACLs", "acls: [{unknown: 1}]"),
+        ("ACLs", "acls: [{binding: {unknown: 1}}]"),
+        ("Quotas", "quotas: [{unknown: 1}]"),
         ("Schemas", "schemas: [{unknown: 1}]"),
         ("Seeds", "seeds: [{unknown: 1}]"),
         ("Faults", "faults: [{unknown: 1}]"),

@@ -679,7 +679,8 @@ fn lock<T>(stats: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Parses `--size`.
 fn value_size(text: &str) -> Result<usize, InvalidValue> {
-    match args::integer(text)? {
+    let with_unit = klog::internal::config::parse_size(text).map(|bytes| bytes.to_string());
+    match args::integer(with_unit.as_deref().unwrap_or(text))? {
         size @ ..=limits::FRAME_BYTES_MAX => Ok(size),
         _ => Err(InvalidValue::new(format!(
             "the maximum request size is {} bytes",

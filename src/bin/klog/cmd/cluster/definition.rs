@@ -107,6 +107,9 @@ impl DefinitionArgs {
         }
         environment.changes.extend(changes);
         super::secrets::resolve(&mut environment)?;
+        if let users @ [_, ..] = &environment.users_without_password()[..] {
+            out.warn(format!("users without a password are skipped: {}", users.join(", ")));
+        }
         Ok((description, environment, None))
     }
 

@@ -19,7 +19,7 @@ mod reset;
 mod restart;
 mod rm;
 mod run;
-mod secrets;
+pub mod secrets;
 mod services;
 mod snapshot;
 pub mod status;

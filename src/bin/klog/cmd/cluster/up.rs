@@ -22,7 +22,7 @@ use super::{
     current_exe, interruptible_by, merge_names, nodes, parse_port, runtime, services, status,
     with_unset_hint,
 };
-use crate::cmd::topic::apply;
+use crate::cmd::apply::topics;
 use crate::command::{Names, Scope, Subcommand};
 use crate::containers::compose::{self, ServiceRow, Summary};
 use crate::context::Context;
@@ -582,14 +582,14 @@ async fn warn_unresponsive(state: &ClusterState, out: Output) {
 async fn compare_topics(state: &ClusterState, description: &[cluster::Topic], out: Output) {
     let compare = async {
         let client = state.connect_launcher(&state.brokers()).await?;
-        apply::raise_retention(&client, description, out).await
+        topics::raise_retention(&client, description, out).await
     };
     // The cluster is up, so a failed comparison is not an error.
     if let Ok(Ok(differences)) = tokio::time::timeout(COMPARE_TIMEOUT, compare).await {
         for difference in differences {
             out.warn(format!(
                 "{difference} was not changed: 'up' only creates missing topics; \
-                 use 'klog topic apply' with a file that contains only topics"
+                 run 'klog apply' with the same file"
             ));
         }
     }

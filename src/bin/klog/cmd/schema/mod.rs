@@ -22,25 +22,25 @@ use crate::output;
 use crate::output::report::{Report, Row, list_of};
 use crate::session;
 
-const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
+pub const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
     ("avro", SchemaType::Avro),
     ("protobuf", SchemaType::Protobuf),
     ("json-schema", SchemaType::Json),
 ];
 
 #[derive(clap::Args)]
-struct RegistryArgs {
+pub struct RegistryArgs {
     /// Schema registry
     ///
     /// Defaults to the first of: schema.registry.url in -X or the -F file,
     /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
     /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty)]
-    registry: Option<String>,
+    pub registry: Option<String>,
 }
 
 impl RegistryArgs {
-    fn client(&self, ctx: &Context) -> anyhow::Result<RegistryClient> {
+    pub fn client(&self, ctx: &Context) -> anyhow::Result<RegistryClient> {
         session::registry::require(ctx, self.registry.as_deref())
     }
 }
@@ -603,7 +603,7 @@ fn load(args: &FileArgs, registry: &RegistryClient, parent: &str) -> anyhow::Res
     Ok(loaded.map_err(Failure::from)?)
 }
 
-fn parse_reference(text: &str) -> Result<(String, SubjectSelector), Failure> {
+pub fn parse_reference(text: &str) -> Result<(String, SubjectSelector), Failure> {
     let parts =
         text.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
     let (name, target) = parts.ok_or_else(|| {

@@ -112,6 +112,7 @@ mod tests {
         for (text, expected) in [
             ("listen: a\n\nwrong: 7\n", "'7' is wrong at line 3"),
             ("a: 1\nb:\n", "b has no value"),
+            ("a: 1\na: 2\n", "duplicate key 'a' at line 2"),
             ("a:\n  b: 1\n", "a takes one value"),
             ("- a\n", "a mapping of configs"),
             ("log.segment.bytes: 1e9\nssl.key.password: 2024.10\n", "put it in quotes at line 2"),

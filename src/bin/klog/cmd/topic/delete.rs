@@ -119,6 +119,6 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Whether a DeleteTopics error means that another client deleted the topic after this command
 /// found it.
-pub(super) fn is_already_deleted(error: &ClientError) -> bool {
+pub fn is_already_deleted(error: &ClientError) -> bool {
     error.code() == Some(ErrorCode::UnknownTopicOrPartition)
 }

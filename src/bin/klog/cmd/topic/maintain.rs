@@ -102,6 +102,10 @@ fn run(args: &MaintainArgs, action: LogAction, ctx: &Context) -> anyhow::Result<
         if action == LogAction::Compact { ("compact", "compact") } else { ("expire", "delete") };
 
     let config = session::config(ctx)?;
+    // The request goes to each node over a connection between brokers, not through the client.
+    if config.client.read_only {
+        return Err(ClientError::ReadOnly { api: "MaintainLogs" }.into());
+    }
     let Some(home) = config.local_cluster() else {
         let brokers = config.client.bootstrap_servers;
         let message = format!(

@@ -1,11 +1,11 @@
 //! `klog topic`: creates, inspects, alters and deletes topics.
 
-pub mod apply;
+mod apply;
 mod config;
 pub mod copy;
 mod count;
 mod create;
-mod delete;
+pub mod delete;
 mod describe;
 mod diff;
 mod filter;
@@ -16,7 +16,7 @@ mod offsets;
 mod reassignments;
 mod redrive;
 mod replicas;
-mod selector;
+pub mod selector;
 mod trim;
 pub mod wait;
 

@@ -11,9 +11,10 @@ pub use self::password::new_password;
 
 use crate::error::hints::shell_quote;
 use crate::error::{Code, Failure};
-use crate::output::report::{Report, Row};
+use crate::output::report::{Report, Row, count_of};
 
 use crate::args::{self, ConfirmArgs, InvalidValue};
+use crate::cmd::apply::acls::own_user;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::session::Session;
@@ -49,6 +50,9 @@ struct DeleteArgs {
     /// SCRAM-SHA-256 or SCRAM-SHA-512 [default: both]
     #[arg(long, value_name = "NAME", value_parser = mechanism_parser())]
     mechanism: Option<Mechanism>,
+    /// Keep the ACLs that name the users
+    #[arg(long)]
+    keep_acls: bool,
     #[command(flatten)]
     confirm: ConfirmArgs,
 }
@@ -144,7 +148,9 @@ fn password_command() -> Subcommand {
 fn delete_command() -> Subcommand {
     Subcommand::new("delete", "Delete users, or their credentials for one mechanism", delete)
         .details(
-            "The users' ACLs and quotas are kept. klog brokers close their connections. Apache \
+            "A user who loses the last credential also loses the ACLs that name it, so that a later \
+             user of that name starts without rights. Quotas are kept.\n\n\
+             klog brokers close the users' connections. Apache \
              Kafka does so only after connections.max.reauth.ms, if that is set.",
         )
         .examples(&[(
@@ -225,13 +231,49 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let admin = session.client.admin();
     let dry_run = args.confirm.dry_run;
+    let mut acls = Vec::new();
+    for user in &users {
+        let fetch = users::orphaned_acls(&admin, user, only);
+        acls.push(if args.keep_acls { Vec::new() } else { session.block_on(fetch)? });
+    }
+    let own = own_user(&session);
+    if let Some((user, _)) = users
+        .iter()
+        .zip(&acls)
+        .find(|(user, acls)| own.as_deref() == Some(**user) && !acls.is_empty())
+    {
+        let message = format!(
+            "cannot delete '{user}', who runs this command and could then not delete its ACLs"
+        );
+        return Err(Failure::failed(Code::LockedOut, message)
+            .hint("sign in as another user")
+            .into());
+    }
+    let listed: Vec<String> = acls.iter().flatten().map(ToString::to_string).collect();
+    let with_acls = match listed.len() {
+        0 => String::new(),
+        count => format!(" and {} ({})", count_of(count as u64, "ACL"), listed.join("; ")),
+    };
     if !dry_run {
-        session.confirm(&format!("Delete {}?", users.join(", ")), args.confirm.yes)?;
+        session.confirm(&format!("Delete {}{with_acls}?", users.join(", ")), args.confirm.yes)?;
     }
 
     let mut report = Report::new(out, "users");
-    for user in users {
-        match session.block_on(users::delete(&admin, user, only, dry_run)) {
+    for (user, acls) in users.into_iter().zip(acls) {
+        let deletion = async {
+            let removed = users::delete(&admin, user, only, dry_run).await?;
+            if !dry_run {
+                users::delete_acls(&admin, user, &acls).await?;
+            }
+            for acl in &acls {
+                out.info(format!(
+                    "{} the ACL: {acl}",
+                    if dry_run { "would delete" } else { "deleted" }
+                ));
+            }
+            anyhow::Ok(removed)
+        };
+        match session.block_on(deletion) {
             Ok(removed) if removed.is_empty() => {
                 let suffix = only.map_or(String::new(), |only| format!(" for {only}"));
                 let failure = Failure::failed(

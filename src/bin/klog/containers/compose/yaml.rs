@@ -1,6 +1,5 @@
 //! Parses a Compose file into a tree in which every value knows its file and line.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -133,14 +132,9 @@ fn convert(node: &yaml::Node, source: &Rc<Source>) -> Result<Node, String> {
             Value::List(Rc::new(items.collect::<Result<_, _>>()?))
         }
         yaml::Value::Map(pairs) => {
-            let mut names = BTreeSet::new();
             let mut entries = Vec::new();
             for (yaml::Node { text: name, line, .. }, value) in pairs {
                 source.variables.spend(name.len())?;
-                let is_new = names.insert(name);
-                if !is_new {
-                    return Err(format!("line {line} repeats the key '{name}' of the mapping"));
-                }
                 entries.push((name.clone(), Node { line: *line, ..convert(value, source)? }));
             }
             Value::Map(Rc::new(entries))

@@ -35,7 +35,7 @@ pub fn is_of_absent_component(key: &str) -> bool {
     !may_protect_listener || CONFLUENT_CLIENTS.split(' ').any(|prefix| rest.starts_with(prefix))
 }
 
-/// Fails if ignoring this unknown key could weaken security. The message does not repeat the key.
+/// Fails if ignoring this unknown key could weaken security or delete records. The message does not repeat the key.
 pub fn check(key: &str) -> Result<(), String> {
     if is_of_absent_component(key) || CLIENT_PROPERTIES.contains(&key) {
         return Ok(());
@@ -64,14 +64,34 @@ fn is_about_security(key: &str) -> bool {
         .any(|word| SECURITY_STEMS.split(' ').any(|stem| word.starts_with(stem)))
 }
 
-/// The security key that differs from `key` only by separators and a typo or two.
+fn is_about_retention(key: &str) -> bool {
+    key.contains("retention") || key.ends_with("cleanup.policy")
+}
+
+/// The security or retention key that differs from `key` only by separators and a typo or two.
 fn intended_key(key: &str) -> Option<&'static str> {
     let letters = |key: &str| key.replace(['.', '_', '-'], "");
     let typed = letters(key);
-    let candidates = keys(Scope::Broker)
+    let candidates: Vec<&str> = keys(Scope::Broker)
         .map(|key| key.name)
-        .filter(|name| is_about_security(name))
-        .chain(ACCESS_KEYS.split(' '));
+        .filter(|name| is_about_security(name) || is_about_retention(name))
+        .chain(ACCESS_KEYS.split(' '))
+        .collect();
+    let candidates = candidates.into_iter();
+    // A topic config has no effect here, and no key counts days or seconds.
+    let in_logs = key.strip_prefix("log.").unwrap_or(key);
+    if let Some(unit) = in_logs.strip_prefix("retention.").filter(|unit| !unit.contains('.')) {
+        let exact =
+            candidates.clone().find(|name| name.strip_prefix("log.retention.") == Some(unit));
+        return exact.or(Some(if unit.starts_with('b') {
+            "log.retention.bytes"
+        } else {
+            "log.retention.hours"
+        }));
+    }
+    if key == "cleanup.policy" {
+        return Some("log.cleanup.policy");
+    }
     let (distance, name) =
         candidates.map(|name| (strsim::osa_distance(&typed, &letters(name)), name)).min()?;
     (distance <= if typed.len() < 8 { 1 } else { 2 }).then_some(name)
@@ -96,6 +116,20 @@ mod tests {
             "listener.name.a.max.connections",
         ] {
             assert!(check(key).is_err(), "{key}");
+        }
+    }
+
+    #[test]
+    fn near_miss_of_a_retention_key_is_an_error() {
+        for (key, intended) in [
+            ("log.retension.hours", "log.retention.hours"),
+            ("log.retention.days", "log.retention.hours"),
+            ("retention.ms", "log.retention.ms"),
+            ("log.retention.byte", "log.retention.bytes"),
+            ("offset.retention.minutes", "offsets.retention.minutes"),
+            ("cleanup.policy", "log.cleanup.policy"),
+        ] {
+            assert_eq!(check(key), Err(format!("unknown config (did you mean {intended}?)")));
         }
     }
 

@@ -152,15 +152,6 @@ impl<'a> Execution<'a> {
             self.select(
                 |step| if let Step::Delete { topic } = step { Some(topic.clone()) } else { None },
             );
-        // A topic that failed may have been meant to replace one of these.
-        if !self.failures.is_empty() {
-            for (index, topic) in indexes.into_iter().zip(topics) {
-                let text =
-                    format!("topic '{topic}' was not deleted because an earlier step failed");
-                self.failures.insert(index, Failure::failed(Code::NotDeleted, text));
-            }
-            return;
-        }
         if self.dry_run {
             return;
         }

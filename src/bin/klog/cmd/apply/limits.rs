@@ -1,0 +1,221 @@
+//! Compares quotas and group configs with their declarations. Both are keys with values, which one
+//! request changes together for one owner.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use klog::client::{AlterConfig, AlterOp, ClientError, ConfigResource, ConfigSource, QuotaOwner};
+use klog::internal::client::concurrently;
+use klog::internal::cluster::{GroupConfigs, QuotaEntry};
+use klog::internal::config::{self, Scope};
+
+use super::acls::is_same_address;
+use super::plan::{Change, Failures, Plan, Stage, failure};
+use super::selection::Selection;
+use crate::cmd::quota::{check_names, describe_entity};
+use crate::error::Failure;
+use crate::session::Session;
+
+type Values<V> = BTreeMap<String, V>;
+/// The new value of each key that differs. `None` removes it.
+type Edits<V> = Vec<(String, Option<V>)>;
+
+pub fn export_quotas(session: &Session, selection: &Selection) -> anyhow::Result<Vec<QuotaEntry>> {
+    let mut quotas = fetch_quotas(session)?;
+    quotas.retain(|owner, _| has_entity(selection, owner));
+    Ok(quotas.iter().map(|(owner, limits)| QuotaEntry::new(owner, limits)).collect())
+}
+
+pub fn export_group_configs(
+    session: &Session,
+    selection: &Selection,
+) -> anyhow::Result<BTreeMap<String, GroupConfigs>> {
+    let mut groups = fetch_group_configs(session, &select_groups(session, selection)?)?;
+    groups.retain(|_, configs| !configs.is_empty());
+    Ok(groups.into_iter().map(|(group, configs)| (group, GroupConfigs(configs))).collect())
+}
+
+pub fn plan_quotas(
+    plan: &mut Plan<'_>,
+    declared: &BTreeMap<QuotaOwner, Values<f64>>,
+    pruned: Option<&Selection>,
+) -> anyhow::Result<()> {
+    if declared.is_empty() && pruned.is_none() {
+        return Ok(());
+    }
+    let session = plan.session;
+    let existing = fetch_quotas(session)?;
+    let mut respelled: BTreeMap<QuotaOwner, Values<f64>> = BTreeMap::new();
+    for (owner, limits) in declared {
+        respelled.entry(as_stored(owner, &existing)?.clone()).or_default().extend(limits.clone());
+    }
+    let declared = &respelled;
+    let is_pruned =
+        |owner: &QuotaOwner| pruned.is_some_and(|selection| has_entity(selection, owner));
+    let (changes, edits) =
+        compare(declared, &existing, is_pruned, describe_entity, |_, a, b| a == b);
+    plan.add(Stage::Quotas, changes, move |dry_run| {
+        let admin = session.client.admin();
+        let requests =
+            edits.iter().map(|(owner, limits)| admin.alter_quotas(owner, limits, dry_run));
+        failures(&edits, session.block_on(concurrently(requests)), describe_entity)
+    });
+    Ok(())
+}
+
+pub fn plan_group_configs(
+    plan: &mut Plan<'_>,
+    declared: &BTreeMap<String, Values<String>>,
+    pruned: Option<&Selection>,
+) -> anyhow::Result<()> {
+    let session = plan.session;
+    let mut groups =
+        pruned.map_or(Ok(Vec::new()), |selection| select_groups(session, selection))?;
+    groups.extend(declared.keys().cloned());
+    let existing = fetch_group_configs(session, &groups)?;
+    let is_pruned = |group: &String| pruned.is_some_and(|selection| selection.has(group));
+    let is_equal = |key: &str, a: &String, b: &String| {
+        let parsed = |text| config::check(Scope::Group, key, text).ok();
+        a == b || parsed(a).is_some_and(|a| Some(a) == parsed(b))
+    };
+    let (changes, edits) = compare(declared, &existing, is_pruned, String::clone, is_equal);
+    plan.add(Stage::GroupConfigs, changes, move |dry_run| {
+        let admin = session.client.admin();
+        let requests = edits.iter().map(async |(group, configs)| {
+            let change = |(name, value): &(String, Option<String>)| AlterConfig {
+                name: name.clone(),
+                op: value.clone().map_or(AlterOp::Delete, AlterOp::Set),
+            };
+            admin
+                .alter_group_configs(group, &Vec::from_iter(configs.iter().map(change)), dry_run)
+                .await
+        });
+        failures(&edits, session.block_on(concurrently(requests)), |_| {
+            "cannot change group configs".to_owned()
+        })
+    });
+    Ok(())
+}
+
+/// Returns one change for each key that differs, and the same as edits of each owner.
+fn compare<O: Ord + Clone, V: Clone + ToString>(
+    declared: &BTreeMap<O, Values<V>>,
+    existing: &BTreeMap<O, Values<V>>,
+    is_pruned: impl Fn(&O) -> bool,
+    name: impl Fn(&O) -> String,
+    is_equal: impl Fn(&str, &V, &V) -> bool,
+) -> (Vec<Change>, Vec<(O, Edits<V>)>) {
+    let none = Values::new();
+    let mut changes = Vec::new();
+    let mut all_edits = Vec::new();
+    for owner in declared.keys().chain(existing.keys().filter(|it| !declared.contains_key(it))) {
+        let wanted = declared.get(owner).unwrap_or(&none);
+        let current = existing.get(owner).unwrap_or(&none);
+        let differs = |(key, value): &(&String, &V)| {
+            !current.get(*key).is_some_and(|now| is_equal(key, now, value))
+        };
+        let mut edits: Edits<V> = wanted
+            .iter()
+            .filter(differs)
+            .map(|(key, value)| (key.clone(), Some(value.clone())))
+            .collect();
+        if is_pruned(owner) {
+            edits.extend(
+                current
+                    .keys()
+                    .filter(|key| !wanted.contains_key(*key))
+                    .map(|key| (key.clone(), None)),
+            );
+        }
+        for (key, value) in &edits {
+            let what = format!("{} {key}", if value.is_some() { "set" } else { "unset" });
+            changes.push(Change::new(
+                name(owner),
+                what,
+                current.get(key).map(V::to_string),
+                value.as_ref().map(V::to_string),
+            ));
+        }
+        if !edits.is_empty() {
+            all_edits.push((owner.clone(), edits));
+        }
+    }
+    (changes, all_edits)
+}
+
+/// Gives the error of each owner's request to all of its changes.
+fn failures<O, V>(
+    edits: &[(O, Edits<V>)],
+    results: Vec<Result<(), ClientError>>,
+    context: impl Fn(&O) -> String,
+) -> Failures {
+    let mut of_changes = Vec::new();
+    for ((owner, edits), result) in edits.iter().zip(results) {
+        let failed = result.err().map(|error| failure(context(owner), error));
+        of_changes.extend(std::iter::repeat_n(failed, edits.len()));
+    }
+    of_changes
+        .into_iter()
+        .enumerate()
+        .filter_map(|(index, failed)| Some((index, failed?)))
+        .collect()
+}
+
+/// Returns the entity as the brokers spell it, which may differ for an address. Checks a new one.
+fn as_stored<'a>(
+    owner: &'a QuotaOwner,
+    existing: &'a BTreeMap<QuotaOwner, Values<f64>>,
+) -> Result<&'a QuotaOwner, Failure> {
+    if existing.contains_key(owner) {
+        return Ok(owner);
+    }
+    check_names(owner)?;
+    let address_of = |owner: &'a QuotaOwner| owner.get("ip")?.as_deref();
+    let Some(address) = address_of(owner) else { return Ok(owner) };
+    if address.parse::<IpAddr>().is_err() {
+        return Err(Failure::usage(format!(
+            "invalid ip '{address}': expected an address such as 10.0.0.7"
+        )));
+    }
+    let is_same =
+        |other: &&'a QuotaOwner| address_of(other).is_some_and(|it| is_same_address(it, address));
+    Ok(existing.keys().find(is_same).unwrap_or(owner))
+}
+
+/// A default has no name, so a pattern does not select it.
+fn has_entity(selection: &Selection, owner: &QuotaOwner) -> bool {
+    selection.is_everything()
+        || owner.values().all(|name| name.as_ref().is_some_and(|name| selection.has(name)))
+}
+
+fn fetch_quotas(session: &Session) -> Result<BTreeMap<QuotaOwner, Values<f64>>, ClientError> {
+    let quotas = session.block_on(session.client.admin().describe_quotas(&QuotaOwner::new()))?;
+    Ok(quotas.into_iter().collect())
+}
+
+fn select_groups(session: &Session, selection: &Selection) -> Result<Vec<String>, ClientError> {
+    match session.block_on(session.client.admin().groups_with_configs()) {
+        Ok(groups) => Ok(groups.into_iter().filter(|group| selection.has(group)).collect()),
+        Err(error) if error.is_unsupported() => {
+            session.out.info("these brokers cannot list group configs, which Kafka can from 4.1");
+            Ok(Vec::new())
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Returns the configs that are set on each group itself.
+fn fetch_group_configs(
+    session: &Session,
+    groups: &[String],
+) -> Result<BTreeMap<String, Values<String>>, ClientError> {
+    let resources: Vec<_> = groups.iter().map(|group| ConfigResource::group(group)).collect();
+    let mut existing = BTreeMap::new();
+    for (resource, entries) in
+        session.block_on(session.client.admin().describe_configs(&resources, false))?
+    {
+        let own = entries?.into_iter().filter(|entry| entry.source == ConfigSource::Group);
+        existing.insert(resource.name, own.filter_map(|it| Some((it.name, it.value?))).collect());
+    }
+    Ok(existing)
+}

@@ -1,0 +1,288 @@
+//! `klog apply`: compares a cluster with YAML files, and applies the differences.
+//!
+//! Each kind has a module that reads it for `klog export`, and that adds its changes to the one
+//! [`Plan`].
+
+pub mod acls;
+pub mod export;
+pub mod files;
+mod limits;
+pub mod plan;
+mod schemas;
+pub mod selection;
+pub mod topics;
+mod users;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use klog::internal::cluster::Resources;
+use serde::Serialize;
+
+use self::plan::{Change, Plan, State};
+use self::selection::Selection;
+use crate::args::{self, ConfirmArgs};
+use crate::cmd::schema::RegistryArgs;
+use crate::command::{Resource, Scope, Subcommand};
+use crate::context::Context;
+use crate::error::{self, FAILED, Failure, SilentExit};
+use crate::output::Output;
+use crate::output::report::{Report, Row, or_dash};
+use crate::session::Session;
+
+/// A top-level key of the file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Topics,
+    Users,
+    Acls,
+    Quotas,
+    GroupConfigs,
+    Schemas,
+}
+
+#[derive(clap::Args)]
+struct KindArgs {
+    /// Leave out these kinds, separated by commas
+    #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = args::choice(Kind::ALL))]
+    without: Vec<Kind>,
+    #[command(flatten)]
+    registry: RegistryArgs,
+}
+
+#[derive(clap::Args)]
+struct ApplyArgs {
+    /// YAML file or directory, or - for stdin (repeatable)
+    ///
+    /// A later file overrides an earlier one, key by key. The files of a directory are read in the
+    /// order of their names.
+    #[arg(short, long, required = true)]
+    file: Vec<PathBuf>,
+    /// Delete what is not in the files
+    ///
+    /// With REGEX (repeatable), only what has a matching whole name. A kind that no file has a key
+    /// for is left alone, and so are the topics of brokers and other tools.
+    #[arg(long, value_name = "REGEX", num_args = 0..=1)]
+    prune: Option<Vec<String>>,
+    /// Only show the differences; exit with 1 if any exist
+    #[arg(long)]
+    check: bool,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    kinds: KindArgs,
+}
+
+#[derive(Serialize)]
+struct StepKey {
+    kind: &'static str,
+    name: String,
+    what: String,
+    from: Option<String>,
+    to: Option<String>,
+}
+
+#[derive(Serialize)]
+struct StepRow {
+    #[serde(flatten)]
+    step: StepKey,
+    result: &'static str,
+}
+
+impl StepKey {
+    fn of(Change { kind, name, what, from, to, .. }: &Change) -> StepKey {
+        let kind = kind.key().trim_end_matches('s');
+        StepKey { kind, name: name.clone(), what: what.clone(), from: from.clone(), to: to.clone() }
+    }
+}
+
+impl StepRow {
+    /// `result` is that of a change that was neither made nor left out.
+    fn of(change: &Change, result: &'static str) -> StepRow {
+        let result = match change.state {
+            State::Unknown => "not compared",
+            State::Done => change.done,
+            State::Planned | State::Validated | State::Failed(_) => result,
+        };
+        StepRow { step: StepKey::of(change), result }
+    }
+}
+
+impl Row for StepRow {
+    const HEADERS: &'static [&'static str] = &["kind", "name", "what", "from", "to", "result"];
+
+    fn cells(&self) -> Vec<String> {
+        let StepKey { kind, name, what, from, to } = &self.step;
+        vec![
+            (*kind).to_owned(),
+            name.clone(),
+            what.clone(),
+            or_dash(from.as_ref()),
+            or_dash(to.as_ref()),
+            self.result.to_owned(),
+        ]
+    }
+}
+
+impl Kind {
+    const ALL: &[(&str, Kind)] = &[
+        ("topics", Kind::Topics),
+        ("users", Kind::Users),
+        ("acls", Kind::Acls),
+        ("quotas", Kind::Quotas),
+        ("group-configs", Kind::GroupConfigs),
+        ("schemas", Kind::Schemas),
+    ];
+
+    fn key(self) -> &'static str {
+        Kind::ALL[self as usize].0
+    }
+
+    fn remove_from(self, resources: &mut Resources) {
+        match self {
+            Kind::Topics => resources.topics = None,
+            Kind::Users => resources.users = None,
+            Kind::Acls => resources.acls = None,
+            Kind::Quotas => resources.quotas = None,
+            Kind::GroupConfigs => resources.group_configs = None,
+            Kind::Schemas => resources.schemas = None,
+        }
+    }
+
+    /// Adds the flag that leaves this kind out to the hint, unless the error is in a file.
+    fn cannot_read(self, error: anyhow::Error, out: Output) -> Failure {
+        let key = self.key();
+        let failure = error::classify(&error.context(key));
+        if failure.status != FAILED {
+            return failure;
+        }
+        let flag = format!("to leave them out, pass --without {key}");
+        let hints: Vec<String> = out.hint(&failure).into_iter().chain([flag]).collect();
+        failure.hint(hints.join("; "))
+    }
+}
+
+pub fn command() -> Subcommand {
+    Subcommand::new("apply", "Make a cluster match YAML files", run)
+        .details(
+            "The files have the keys topics, users, acls, quotas, group-configs and schemas of \
+             cluster.yaml, as 'klog export' prints them. The keys of a local cluster are skipped.\n\n\
+             All changes are validated before the first is made. Nothing is deleted without --prune. \
+             The command asks for confirmation before it deletes records or takes access away, and \
+             refuses a plan that would lock out the user who runs it.",
+        )
+        .examples(&[
+            ("klog apply -f base.yaml -f prod.yaml --dry-run", "Show the plan and have the cluster validate it"),
+            ("klog apply -f kafka/ --prune 'shop-.*' --check", "Fail if the cluster differs, or if the files omit something that starts with shop-"),
+        ])
+        .acls(&[
+            (Resource::Topic, "create alter alter-configs"),
+            (Resource::Group, "alter-configs"),
+            (Resource::Cluster, "alter alter-configs"),
+        ])
+        .topic_acl_note("; --prune also needs 'delete'")
+        .scope(Scope::Brokers)
+}
+
+fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
+    let out = ctx.out;
+    let pruned = args.prune.as_deref().map(Selection::of_prune).transpose()?;
+    let pruned = pruned.as_ref();
+    let declared = files::read(&args.file, &args.kinds.without)?;
+    if pruned.is_some()
+        && let Some(file) = declared.empty_files.first()
+    {
+        let message =
+            format!("{} is empty, so --prune would delete what it should declare", file.display());
+        return Err(Failure::usage(message).hint("check the command that wrote the file").into());
+    }
+    if let Some(topics) = &declared.topics {
+        topics::check_prunable(topics, pruned)?;
+    }
+    if !declared.local_keys.is_empty() {
+        let keys = Vec::from_iter(declared.local_keys.iter().copied()).join(", ");
+        out.info(format!("skipping the keys of a local cluster: {keys}"));
+    }
+    let reading = |kind: Kind| move |error| kind.cannot_read(error, out);
+    let schemas = declared.schemas.as_deref().map(schemas::load).transpose()?;
+    let schemas = schemas.filter(|schemas| !schemas.is_empty() || pruned.is_some());
+    let registry = schemas.as_ref().map(|_| args.kinds.registry.client(ctx));
+    let registry = registry.transpose().map_err(reading(Kind::Schemas))?;
+
+    let session = Session::open_current(ctx)?;
+    let mut plan = Plan::new(&session);
+    if let Some(topics) = &declared.topics {
+        topics::plan(&mut plan, topics, pruned).map_err(reading(Kind::Topics))?;
+    }
+    if let Some(groups) = &declared.group_configs {
+        limits::plan_group_configs(&mut plan, groups, pruned)
+            .map_err(reading(Kind::GroupConfigs))?;
+    }
+    if let Some(quotas) = &declared.quotas {
+        limits::plan_quotas(&mut plan, quotas, pruned).map_err(reading(Kind::Quotas))?;
+    }
+    if let Some((schemas, registry)) = schemas.as_ref().zip(registry.as_ref()) {
+        schemas::plan(&mut plan, registry, schemas, pruned).map_err(reading(Kind::Schemas))?;
+    }
+    let mut deleted_users = BTreeSet::new();
+    if let Some(users) = &declared.users {
+        deleted_users = users::plan(&mut plan, users, pruned).map_err(reading(Kind::Users))?;
+    }
+    if args.kinds.without.contains(&Kind::Acls) {
+        deleted_users.clear();
+    }
+    let pruned_acls = declared.acls.as_ref().and(pruned);
+    acls::plan(
+        &mut plan,
+        declared.acls.as_ref().unwrap_or(&BTreeSet::new()),
+        pruned_acls,
+        &deleted_users,
+    )
+    .map_err(reading(Kind::Acls))?;
+    for pattern in pruned.into_iter().flat_map(Selection::unmatched) {
+        out.warn(format!("nothing matches --prune '{pattern}'"));
+    }
+
+    if plan.changes().any(|change| matches!(change.state, State::Unknown)) {
+        out.warn(
+            "a password that was not compared stays as it is; set it with 'klog user password'",
+        );
+    } else if !plan.has_changes() {
+        out.info("no changes: the cluster already matches the files");
+    }
+    if args.check {
+        report(&plan, "differs")?;
+        return if plan.has_changes() { Err(SilentExit(FAILED).into()) } else { Ok(()) };
+    }
+    execute(&mut plan, args.confirm)
+}
+
+/// Changes nothing unless the whole plan is valid and confirmed.
+fn execute(plan: &mut Plan<'_>, confirm: ConfirmArgs) -> anyhow::Result<()> {
+    plan.validate();
+    if plan.has_failed() {
+        let result = report(plan, "not done");
+        plan.session.out.info("nothing was changed");
+        return result;
+    }
+    plan.confirm(confirm, |change| StepRow::of(change, "planned"))?;
+    if confirm.dry_run {
+        return report(plan, "would be done");
+    }
+    plan.perform(false);
+    report(plan, "not done")
+}
+
+/// Prints each change with its failure or its result. `pending` is that of a change not made.
+fn report(plan: &Plan<'_>, pending: &'static str) -> anyhow::Result<()> {
+    let mut report = Report::new(plan.session.out, "steps");
+    for change in plan.changes() {
+        match &change.state {
+            State::Failed(failure) => report.fail(StepKey::of(change), failure.clone()),
+            State::Planned | State::Unknown | State::Validated | State::Done => {
+                report.add(StepRow::of(change, pending))
+            }
+        }
+    }
+    report.finish()
+}

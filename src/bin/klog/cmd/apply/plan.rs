@@ -1,0 +1,187 @@
+//! The changes of all kinds, and the order in which they are confirmed, validated and made.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Kind;
+use crate::args::ConfirmArgs;
+use crate::cmd::topic::confirm_or_preview;
+use crate::error::{self, Failure};
+use crate::output::report::Row;
+use crate::session::Session;
+
+/// The failure of each change of a stage that was not made, by its index.
+pub type Failures = BTreeMap<usize, Failure>;
+
+/// Changes that are sent together. A stage runs only if all earlier ones have succeeded.
+///
+/// Topics come before the ACLs that could forbid changing them, and a user gets a password only
+/// once the ACLs are in place. Deletions come last, so that they follow their replacements.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stage {
+    Topics,
+    GroupConfigs,
+    Quotas,
+    Schemas,
+    Acls,
+    Users,
+    DeleteAcls,
+    DeleteUsers,
+    DeleteSubjects,
+    DeleteTopics,
+}
+
+/// One row of a plan.
+pub struct Change {
+    pub kind: Kind,
+    pub name: String,
+    pub what: String,
+    pub from: Option<String>,
+    pub to: Option<String>,
+    pub state: State,
+    /// The result to show for [`State::Done`].
+    pub done: &'static str,
+}
+
+pub enum State {
+    Planned,
+    /// It is unknown whether the cluster differs, so nothing is changed.
+    Unknown,
+    Validated,
+    Done,
+    Failed(Failure),
+}
+
+struct Batch<'a> {
+    changes: Vec<Change>,
+    /// Makes the changes, or with `true` only validates them.
+    send: Box<dyn Fn(bool) -> Failures + 'a>,
+}
+
+pub struct Plan<'a> {
+    pub session: &'a Session,
+    /// What the user must confirm.
+    pub questions: Vec<String>,
+    /// The topics that must not be recreated while the user answers.
+    pub topics: BTreeSet<String>,
+    stages: BTreeMap<Stage, Batch<'a>>,
+}
+
+impl Change {
+    pub fn new(
+        name: impl Into<String>,
+        what: impl Into<String>,
+        from: Option<String>,
+        to: Option<String>,
+    ) -> Change {
+        Change {
+            kind: Kind::Topics,
+            name: name.into(),
+            what: what.into(),
+            from,
+            to,
+            state: State::Planned,
+            done: "done",
+        }
+    }
+
+    /// Marks a change that cannot be made, which stops the whole plan.
+    pub fn refused(self, failure: Failure) -> Change {
+        Change { state: State::Failed(failure), ..self }
+    }
+}
+
+impl Stage {
+    fn kind(self) -> Kind {
+        match self {
+            Stage::Topics | Stage::DeleteTopics => Kind::Topics,
+            Stage::GroupConfigs => Kind::GroupConfigs,
+            Stage::Quotas => Kind::Quotas,
+            Stage::Schemas | Stage::DeleteSubjects => Kind::Schemas,
+            Stage::Acls | Stage::DeleteAcls => Kind::Acls,
+            Stage::Users | Stage::DeleteUsers => Kind::Users,
+        }
+    }
+}
+
+impl<'a> Plan<'a> {
+    pub fn new(session: &'a Session) -> Plan<'a> {
+        Plan { session, questions: Vec::new(), topics: BTreeSet::new(), stages: BTreeMap::new() }
+    }
+
+    pub fn add(
+        &mut self,
+        stage: Stage,
+        mut changes: Vec<Change>,
+        send: impl Fn(bool) -> Failures + 'a,
+    ) {
+        for change in &mut changes {
+            change.kind = stage.kind();
+        }
+        if !changes.is_empty() {
+            self.stages.insert(stage, Batch { changes, send: Box::new(send) });
+        }
+    }
+
+    pub fn changes(&self) -> impl Iterator<Item = &Change> {
+        self.stages.values().flat_map(|batch| &batch.changes)
+    }
+
+    pub fn has_changes(&self) -> bool {
+        self.changes().any(|change| !matches!(change.state, State::Unknown))
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.changes().any(|change| matches!(change.state, State::Failed(_)))
+    }
+
+    /// Asks the questions, if there are any, below a table with a `row` for each change.
+    pub fn confirm<R: Row>(
+        &self,
+        confirm: ConfirmArgs,
+        row: impl Fn(&Change) -> R,
+    ) -> anyhow::Result<()> {
+        let out = self.session.out;
+        if self.questions.is_empty() {
+            return Ok(());
+        }
+        if !confirm.yes && !out.json && !out.dry_run {
+            out.print_rows(self.changes().map(row))?;
+        }
+        let topics = self.topics.iter().map(String::as_str).collect();
+        Ok(confirm_or_preview(self.session, &self.questions.join(" "), confirm, &topics)?)
+    }
+
+    /// Has the cluster check every stage, so that all problems are reported at once.
+    pub fn validate(&mut self) {
+        for batch in self.stages.values_mut() {
+            batch.run(true);
+        }
+    }
+
+    /// Runs the stages in order, until one has a failure.
+    pub fn perform(&mut self, dry_run: bool) {
+        for batch in self.stages.values_mut() {
+            batch.run(dry_run);
+            if batch.changes.iter().any(|change| matches!(change.state, State::Failed(_))) {
+                return;
+            }
+        }
+    }
+}
+
+impl Batch<'_> {
+    fn run(&mut self, dry_run: bool) {
+        let mut failures = (self.send)(dry_run);
+        for (index, change) in self.changes.iter_mut().enumerate() {
+            if matches!(change.state, State::Planned | State::Validated) {
+                let success = if dry_run { State::Validated } else { State::Done };
+                change.state = failures.remove(&index).map_or(success, State::Failed);
+            }
+        }
+    }
+}
+
+/// Classifies the error of a change, and says which change it was.
+pub fn failure(context: impl Into<String>, error: impl Into<anyhow::Error>) -> Failure {
+    error::classify(&error.into().context(context.into()))
+}

@@ -1,0 +1,235 @@
+//! Compares SCRAM users with their declarations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klog::client::{Admin, ClientError, Mechanism, Password, ScramCredential};
+use klog::internal::client::try_concurrently;
+use klog::internal::cluster::{GENERATED_USER, User};
+use klog::internal::tools::admin::users::{self, new_credentials};
+
+use super::acls::{check_may_alter, own_user};
+use super::plan::{Change, Failures, Plan, Stage, State, failure};
+use super::selection::Selection;
+use crate::error::{Code, Failure};
+use crate::output::report::list_of;
+use crate::session::Session;
+
+type Existing = BTreeMap<String, Vec<ScramCredential>>;
+
+/// Returns the selected users. A mechanism or iteration count that is the default is left out.
+pub fn export(session: &Session, selection: &Selection) -> anyhow::Result<Vec<User>> {
+    let default = new_credentials(&[], None, None)[0].iterations;
+    let existing = fetch(session)?;
+    let declaration = |name: String| {
+        let credentials = &existing[&name];
+        let iterations = credentials.first().map(|first| first.iterations);
+        User {
+            mechanism: if let [only] = credentials[..] {
+                Some(only.mechanism.name().to_owned())
+            } else {
+                None
+            },
+            iterations: iterations.filter(|count| {
+                *count != default && credentials.iter().all(|it| it.iterations == *count)
+            }),
+            password: None,
+            name,
+        }
+    };
+    Ok(select(session, &existing, selection).into_iter().map(declaration).collect())
+}
+
+/// Adds the differences to `plan`, and returns the users that it deletes.
+pub fn plan<'a>(
+    plan: &mut Plan<'a>,
+    declared: &'a BTreeMap<String, User>,
+    pruned: Option<&Selection>,
+) -> anyhow::Result<BTreeSet<String>> {
+    if declared.is_empty() && pruned.is_none() {
+        return Ok(BTreeSet::new());
+    }
+    let session = plan.session;
+    let existing = fetch(session)?;
+    plan_passwords(plan, declared, &existing)?;
+
+    let Some(selection) = pruned else { return Ok(BTreeSet::new()) };
+    selection.note(declared.keys().map(String::as_str));
+    let mut deleted = select(session, &existing, selection);
+    deleted.retain(|name| !declared.contains_key(name));
+    if !deleted.is_empty() {
+        plan.questions.push(format!("Delete the users {}?", list_of(&deleted)));
+    }
+    let deletion = |name: &String| {
+        let change = Change::new(name, "delete", Some(describe(&existing[name])), None);
+        unless_own(session, change, "declare the user in the file, or narrow --prune")
+    };
+    let names = deleted.clone();
+    plan.add(Stage::DeleteUsers, deleted.iter().map(deletion).collect(), move |dry_run| {
+        if dry_run {
+            return check_may_alter(session);
+        }
+        let admin = session.client.admin();
+        let delete = |(index, name): (usize, &String)| {
+            let error = session.block_on(users::delete(&admin, name, None, false)).err()?;
+            Some((index, failure(format!("cannot delete user '{name}'"), error)))
+        };
+        names.iter().enumerate().filter_map(delete).collect()
+    });
+    Ok(deleted)
+}
+
+fn plan_passwords<'a>(
+    plan: &mut Plan<'a>,
+    declared: &'a BTreeMap<String, User>,
+    existing: &Existing,
+) -> anyhow::Result<()> {
+    let session = plan.session;
+    let admin = session.client.admin();
+    let credentials_of = |name: &str| existing.get(name).map_or(&[][..], Vec::as_slice);
+    let checks =
+        declared.values().map(|user| has_password(&admin, user, credentials_of(&user.name)));
+    let compared = session.block_on(try_concurrently(checks))?;
+
+    let mut changes = Vec::new();
+    let mut updates: Vec<Option<(&str, Vec<ScramCredential>, &Password)>> = Vec::new();
+    let mut replaced = Vec::new();
+    for ((name, user), has_password) in declared.iter().zip(compared) {
+        let current = credentials_of(name);
+        let wanted = wanted_credentials(user, current)?;
+        let mut change = match (current == wanted, &user.password, has_password) {
+            (true, None, _) | (true, _, Some(true)) => continue,
+            (true, Some(_), None) => {
+                Change { state: State::Unknown, ..Change::new(name, "password", None, None) }
+            }
+            (true, Some(_), Some(false)) => Change::new(name, "password", None, None),
+            (false, ..) if current.is_empty() => {
+                Change::new(name, "create", None, Some(describe(&wanted)))
+            }
+            (false, ..) => {
+                Change::new(name, "credentials", Some(describe(current)), Some(describe(&wanted)))
+            }
+        };
+        let is_planned = matches!(change.state, State::Planned);
+        if is_planned && user.password.is_none() {
+            let failure = Failure::failed(
+                Code::Password,
+                format!(
+                    "user '{name}' needs a password, because the cluster lacks its credentials"
+                ),
+            );
+            change = change.refused(failure.hint(format!(
+                "add {{name: {name}, password: \"${{env:NAME}}\"}} to 'users' in a later file, or pass --without users"
+            )));
+        } else if is_planned && !current.is_empty() && has_password != Some(true) {
+            replaced.push(name);
+            change =
+                unless_own(session, change, "change your own password with 'klog user password'");
+        }
+        changes.push(change);
+        let password = if is_planned { user.password.as_ref() } else { None };
+        updates.push(password.map(|password| (name.as_str(), wanted, password)));
+    }
+
+    if !replaced.is_empty() {
+        plan.questions.push(format!("Replace the password of {}?", list_of(replaced)));
+    }
+    plan.add(Stage::Users, changes, move |dry_run| {
+        let Some(first) = updates.iter().position(Option::is_some) else { return Failures::new() };
+        if dry_run {
+            return check_may_alter(session)
+                .into_values()
+                .map(|failure| (first, failure))
+                .collect();
+        }
+        let mut failures = Failures::new();
+        for (index, update) in updates.iter().enumerate() {
+            let Some((name, credentials, password)) = update else { continue };
+            let set =
+                users::set_password(&admin, name, credentials, password.reveal(), &session.out);
+            if let Err(error) = session.block_on(set) {
+                failures
+                    .insert(index, failure(format!("cannot set the password of '{name}'"), error));
+            }
+        }
+        failures
+    });
+    Ok(())
+}
+
+/// Returns the credentials that the user has now, and any that the declaration adds.
+fn wanted_credentials(
+    user: &User,
+    current: &[ScramCredential],
+) -> Result<Vec<ScramCredential>, Failure> {
+    let invalid = |why: String| Failure::usage(format!("user '{}': {why}", user.name));
+    let mechanism = user.mechanism.as_deref().map(|name| {
+        Mechanism::of_name(name).ok_or_else(|| {
+            invalid(format!("invalid mechanism '{name}': expected SCRAM-SHA-256 or SCRAM-SHA-512"))
+        })
+    });
+    let range = Mechanism::ITERATIONS_MIN..=Mechanism::ITERATIONS_MAX;
+    if user.iterations.is_some_and(|count| !range.contains(&count)) {
+        return Err(invalid(format!(
+            "iterations must be from {} to {}",
+            range.start(),
+            range.end()
+        )));
+    }
+    if current.is_empty() && user.name.starts_with("User:") {
+        return Err(invalid("the 'User:' prefix is only for ACL principals".to_owned()));
+    }
+    let mut wanted =
+        BTreeSet::from_iter(new_credentials(current, mechanism.transpose()?, user.iterations));
+    if !current.is_empty() {
+        wanted.extend(new_credentials(current, None, user.iterations));
+    }
+    Ok(wanted.into_iter().collect())
+}
+
+/// Signs in with the declared password. Returns `None` if the listener offers none of the user's
+/// mechanisms.
+async fn has_password(
+    admin: &Admin,
+    user: &User,
+    credentials: &[ScramCredential],
+) -> Result<Option<bool>, ClientError> {
+    let Some(password) = &user.password else { return Ok(None) };
+    let mut is_accepted = None;
+    for credential in credentials {
+        match admin.accepts_password(&user.name, password, credential.mechanism).await? {
+            Some(false) => return Ok(Some(false)),
+            result => is_accepted = is_accepted.or(result),
+        }
+    }
+    Ok(is_accepted)
+}
+
+/// Refuses a change that takes the credentials of the user who runs the plan.
+fn unless_own(session: &Session, change: Change, hint: &str) -> Change {
+    if own_user(session).as_ref() != Some(&change.name) {
+        return change;
+    }
+    let message = format!("the plan would lock out '{}', the user who runs it", change.name);
+    change.refused(Failure::failed(Code::LockedOut, message).hint(hint.to_owned()))
+}
+
+fn fetch(session: &Session) -> Result<Existing, ClientError> {
+    let mut existing = Existing::new();
+    for (name, credentials) in session.block_on(session.client.admin().describe_users(&[]))? {
+        let mut credentials = credentials?;
+        credentials.sort();
+        existing.insert(name, credentials);
+    }
+    Ok(existing)
+}
+
+/// Spares the super user of a local cluster, which its launcher needs.
+fn select(session: &Session, existing: &Existing, selection: &Selection) -> BTreeSet<String> {
+    let is_spared = |name: &str| name == GENERATED_USER && session.local_cluster().is_some();
+    existing.keys().filter(|name| selection.has(name) && !is_spared(name)).cloned().collect()
+}
+
+fn describe(credentials: &[ScramCredential]) -> String {
+    let each = credentials.iter().map(|it| format!("{} ({})", it.mechanism, it.iterations));
+    Vec::from_iter(each).join(", ")
+}
