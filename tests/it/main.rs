@@ -1,6 +1,7 @@
 //! Integration tests, built as one binary. Each directory is an area, and `support` is their kit.
 #![allow(clippy::unwrap_used, missing_docs)]
 
+mod backup;
 mod broker;
 mod cli;
 mod client;

@@ -109,6 +109,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     (
         "tools::copy",
         &[
+            "protocol",
             "registry",
             "tools::write",
             "types",

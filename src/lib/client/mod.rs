@@ -180,6 +180,8 @@ pub use config::{
     Partitioner, ProducerConfig,
 };
 pub use connection::ApiRanges;
+#[cfg(feature = "console")]
+pub(crate) use consumer::StoredBatch;
 pub use consumer::share::{
     AcknowledgeType, ShareConsumer, ShareDelivery, ShareEvent, ShareRecords,
 };

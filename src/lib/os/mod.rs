@@ -19,6 +19,8 @@ mod reserve;
 mod sigbus;
 pub(crate) mod socket;
 pub mod sys;
+#[cfg(feature = "registry")]
+mod threads;
 
 pub use appender::{Appender, PrefaultJob, WriteBack};
 pub use bind::{
@@ -44,6 +46,8 @@ pub use preallocate::{FullLen, is_excessive};
 pub use reserve::{Loan, Reserve};
 #[doc(inline)]
 pub use sys::{accept_unpaced, boot_id, mount_id, stop_listening, terminate_with_parent};
+#[cfg(feature = "registry")]
+pub(crate) use threads::map_in_threads;
 
 /// The assumed page size. Larger pages affect only performance.
 pub const PAGE_BYTES: usize = 4096;

@@ -53,7 +53,7 @@ pub enum ToolErrorKind {
     RecordExpired,
     /// Records did not become readable in time, as behind an open transaction.
     Unreadable,
-    /// A followed file cannot be read.
+    /// A file cannot be read or written.
     UnreadableFile,
     /// The change would break a service that keeps its state in the topic.
     StateTopic,
@@ -88,6 +88,14 @@ pub enum ToolErrorKind {
     WrongPartition,
     /// Another run with the same transactional id has taken over.
     Superseded,
+    /// A file of a backup is missing or has changed.
+    DamagedBackup,
+    /// Another process is writing to the backup.
+    BackupInUse,
+    /// A backup belongs to another cluster.
+    OtherCluster,
+    /// A topic has records that a restore has not written.
+    TargetNotEmpty,
     /// The caller cancelled the operation.
     Cancelled,
 }

@@ -149,7 +149,34 @@ pub struct InputRecord<'a> {
     pub headers: Vec<InputHeader<'a>>,
 }
 
+/// Returns new bytes for a schema id header if it is given, and else for the key or value.
+type IdEdit<'a, E> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<Option<Vec<u8>>, E> + 'a;
+
 impl InputRecord<'_> {
+    /// Replaces the schema id of the key or the value, in the `header` that has it or else in the
+    /// bytes themselves. Returns whether it has changed.
+    pub fn replace_schema_id<E>(
+        &mut self,
+        is_key: bool,
+        header: &str,
+        edit: &mut IdEdit<'_, E>,
+    ) -> Result<bool, E> {
+        let Some(bytes) = (if is_key { &mut self.key } else { &mut self.value }) else {
+            return Ok(false);
+        };
+        let header = self.headers.iter_mut().rfind(|(name, _)| **name == *header.as_bytes());
+        let header = header.and_then(|(_, value)| value.as_mut());
+        let Some(new) = edit(bytes, header.as_ref().map(|header| &header[..]))? else {
+            return Ok(false);
+        };
+        // Producers in the target hash the key with its new id.
+        if is_key && header.is_none() {
+            self.partition = None;
+        }
+        *header.unwrap_or(bytes) = new.into();
+        Ok(true)
+    }
+
     /// Copies the parts that are borrowed.
     pub fn into_owned(self) -> InputRecord<'static> {
         let owned = |bytes: Cow<'_, [u8]>| Cow::Owned(bytes.into_owned());

@@ -74,6 +74,12 @@ impl RegistryClient {
         RegistryClient { read_timeout: Some(timeout), ..self }
     }
 
+    /// Returns whether the registry may receive Kafka passwords: the user has asked for that, or it
+    /// belongs to the local cluster.
+    pub fn takes_sasl_passwords(&self) -> bool {
+        self.shared.config.has_sasl_password()
+    }
+
     /// Returns a client of the same registry that authenticates only as this user. It shares no
     /// connection or cached schema with this one.
     pub fn for_user(&self, user: &str, password: &str) -> Result<RegistryClient> {
@@ -222,9 +228,16 @@ impl RegistryClient {
         version: Version,
         deleted: bool,
     ) -> Result<SubjectVersion> {
-        let path = format!("{}/versions/{version}?deleted={deleted}", subject_path(subject));
-        let response = self.get(&path)?;
-        self.well_formed(SubjectVersion::from_json(&response))
+        self.well_formed(SubjectVersion::from_json(&self.version_json(subject, version, deleted)?))
+    }
+
+    pub(super) fn version_json(
+        &self,
+        subject: &str,
+        version: Version,
+        deleted: bool,
+    ) -> Result<Value> {
+        self.get(&format!("{}/versions/{version}?deleted={deleted}", subject_path(subject)))
     }
 
     /// Returns the sorted subjects; `deleted` includes soft-deleted ones.
@@ -454,6 +467,35 @@ impl RegistryClient {
             reason: visible(&format!("{reason:.300}")),
         })
     }
+}
+
+/// The requests that register schemas with given ids.
+#[cfg(feature = "console")]
+impl RegistryClient {
+    pub(super) fn own_mode(&self, subject: &str) -> Result<Option<String>> {
+        let response = optional(self.get(&mode_path(subject)))?.unwrap_or_default();
+        Ok(string(&response, "mode").ok())
+    }
+
+    /// Without a mode, the subject follows the global one again.
+    pub(super) fn set_mode(&self, subject: &str, mode: Option<&str>) -> Result<()> {
+        let path = mode_path(subject);
+        let Some(mode) = mode else {
+            return optional(self.call(Method::DELETE, &path, None)).map(drop);
+        };
+        self.call(Method::PUT, &format!("{path}?force=true"), Some(&json!({ "mode": mode })))
+            .map(drop)
+    }
+
+    pub(super) fn import(&self, subject: &str, version: &Value) -> Result<()> {
+        self.call(Method::POST, &format!("{}/versions", subject_path(subject)), Some(version))
+            .map(drop)
+    }
+}
+
+#[cfg(feature = "console")]
+fn mode_path(subject: &str) -> String {
+    format!("/mode/{}", utf8_percent_encode(subject, ESCAPED))
 }
 
 /// A look-up and a compatibility check use POST, because they send a schema.

@@ -275,6 +275,11 @@ impl RegistryConfig {
         self.inherited = Some((scheme, client));
     }
 
+    /// Returns whether requests carry the user and password of a Kafka client.
+    pub(super) fn has_sasl_password(&self) -> bool {
+        matches!(self.inherited, Some((Scheme::Basic, _)))
+    }
+
     /// Uses basic authentication.
     pub fn set_basic_auth(&mut self, user: &str, password: &str) {
         self.insert_header(AUTHORIZATION, basic_auth(user, password));

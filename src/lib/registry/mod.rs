@@ -1,6 +1,8 @@
 //! A client and a server for the REST API of Confluent Schema Registry. `README.md` has the design
 //! notes.
 
+#[cfg(feature = "console")]
+pub mod archive;
 mod client;
 mod config;
 pub mod declared;

@@ -4,7 +4,6 @@
 //! version against others that are not registered yet.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::thread;
 
 use super::client::optional;
 use super::declared::{DeclaredReference, DeclaredSchema, Pin};
@@ -13,10 +12,11 @@ use super::serdes::ensure_registered;
 use super::{
     Reference, RegistryClient, RegistryError, SchemaText, Version, level, references, relative_to,
 };
+use crate::os::map_in_threads;
 use crate::schema::{CompatibilityPolicy, Schema};
 
 /// The number of subjects that are fetched at the same time.
-const FETCH_THREADS: usize = 8;
+pub(super) const FETCH_THREADS: usize = 8;
 const REFERENCE_DEPTH_MAX: usize = 100;
 
 type Result<T> = std::result::Result<T, RegistryError>;
@@ -60,28 +60,13 @@ pub struct SchemaPlan {
     pub steps: Vec<SchemaStep>,
     /// The subjects that are declared or referenced.
     pub used: BTreeSet<String>,
+    /// The version that each entry has or will get.
+    pub versions: Vec<Option<i32>>,
 }
 
 /// Fetches the history of each subject. One that does not exist has no versions.
 pub fn histories(registry: &RegistryClient, subjects: &[&str]) -> Result<Vec<History>> {
-    let fetch = |subjects: &[&str]| -> Result<Vec<History>> {
-        subjects.iter().map(|subject| history(registry, subject)).collect()
-    };
-    thread::scope(|scope| {
-        let chunks = subjects.chunks(subjects.len().div_ceil(FETCH_THREADS).max(1));
-        let spawn =
-            |chunk| (chunk, thread::Builder::new().spawn_scoped(scope, move || fetch(chunk)));
-        let mut all = Vec::with_capacity(subjects.len());
-        for (chunk, thread) in Vec::from_iter(chunks.map(spawn)) {
-            all.extend(match thread {
-                Ok(thread) => {
-                    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?
-                }
-                Err(_) => fetch(chunk)?,
-            });
-        }
-        Ok(all)
-    })
+    map_in_threads(subjects, FETCH_THREADS, &|subject| history(registry, subject))
 }
 
 fn history(registry: &RegistryClient, subject: &str) -> Result<History> {
@@ -128,7 +113,8 @@ impl SchemaPlan {
             let level = subject.declared_level.map(str::to_owned).or(kept);
             planner.set_level(name, level)?;
         }
-        Ok(SchemaPlan { steps: planner.steps, used: planner.subjects.into_keys().collect() })
+        let Planner { steps, subjects, versions, .. } = planner;
+        Ok(SchemaPlan { steps, used: subjects.into_keys().collect(), versions })
     }
 
     /// Performs the steps in order. Stops at the first that fails, and returns its index.

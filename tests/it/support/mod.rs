@@ -43,4 +43,4 @@ pub use configs::{LONG_SESSION, NO_TIMEOUTS, STABLE_CONTROLLER};
 pub use node::Node;
 pub use requirements::{in_mount_namespace, skip};
 pub use signals::{is_signal_ignored, shutdown_signals};
-pub use wait::{TEST_TIMEOUT, inject_latency, transmit, until};
+pub use wait::{TEST_TIMEOUT, inject_latency, poll, transmit, until};

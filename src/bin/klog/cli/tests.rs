@@ -45,7 +45,7 @@ fn short_help_fits_one_screen_and_names_every_flag() {
         // Each subcommand and heading of these needs a line.
         let lines_max = match command.name {
             "cluster" => 48,
-            "klog" => 39,
+            "klog" => 41,
             _ => 37,
         };
         assert!(short.lines().count() <= lines_max, "too many lines:\n{short}");

@@ -331,7 +331,7 @@ fn select_topics(
     Ok(found(&|topic| names.iter().any(|name| name == topic.name.as_str())))
 }
 
-fn topic_prefix(text: &str) -> Result<String, String> {
+pub fn topic_prefix(text: &str) -> Result<String, String> {
     let is_valid = !text.is_empty() && TopicName::new(&format!("{text}t")).is_ok();
     let expected = "expected the start of a topic name: letters, digits, '.', '_' and '-'";
     if is_valid { Ok(text.to_owned()) } else { Err(expected.to_owned()) }

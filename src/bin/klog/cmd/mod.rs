@@ -3,6 +3,7 @@
 
 mod acl;
 mod apply;
+mod backup;
 mod bad_records;
 mod bench;
 mod browse;
@@ -20,6 +21,7 @@ mod pipeline;
 mod produce;
 mod profile;
 mod quota;
+mod restore;
 mod schema;
 mod screen;
 mod serializer;
@@ -53,6 +55,8 @@ pub fn all() -> Vec<Subcommand> {
         apply::export::command(),
         apply::command(),
         mirror::command(),
+        backup::command(),
+        restore::command(),
         bench::command(),
         log::command(),
         profile::command(),

@@ -142,6 +142,9 @@ codes! {
     PartitionCountsDiffer "partition_counts_differ" "The compared topics differ in partitions";
     CannotRedrive "cannot_redrive" "A dead letter has no usable origin";
     NewerState "newer_state" "A redrive would replace newer records";
+    DamagedBackup "damaged_backup" "A backup is missing, damaged or incomplete";
+    BackupInUse "backup_in_use" "Another backup is writing to the directory";
+    TargetNotEmpty "target_not_empty" "A topic has records that the restore has not written";
 
     // Schemas
     NoRegistry "no_registry" "No registry is configured";

@@ -49,6 +49,10 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::Undecodable => Failure::failed(Code::CannotDecode, message),
             ToolErrorKind::WrongPartition => Failure::failed(Code::WrongPartition, message),
             ToolErrorKind::Superseded => Failure::failed(Code::Fenced, message),
+            ToolErrorKind::DamagedBackup => Failure::failed(Code::DamagedBackup, message),
+            ToolErrorKind::BackupInUse => Failure::failed(Code::BackupInUse, message),
+            ToolErrorKind::OtherCluster => Failure::failed(Code::OtherCluster, message),
+            ToolErrorKind::TargetNotEmpty => Failure::failed(Code::TargetNotEmpty, message),
             ToolErrorKind::Cancelled => Failure::failed(Code::Interrupted, message),
         };
         match &error.hint {

@@ -126,6 +126,12 @@ impl Fetched {
         }
     }
 
+    /// Wraps complete batches that have no aborted records. Those before the range are hidden.
+    #[cfg(feature = "console")]
+    pub(crate) fn of_batches(tp: TopicPartition, records: Bytes, range: Range<Offset>) -> Fetched {
+        Fetched { records, ..Fetched::jump(tp, range.start, range.end) }
+    }
+
     /// Returns the partition.
     pub fn tp(&self) -> &TopicPartition {
         &self.tp
@@ -283,6 +289,12 @@ impl<'a> StoredBatch<'a> {
     pub fn is_worth_a_thread(&self) -> bool {
         self.batch.bytes().len() >= 2 << 10
             && self.batch.header().attributes.compression() != Ok(Compression::None)
+    }
+
+    /// Returns the whole batch, including any records before the consumer's position.
+    #[cfg(feature = "console")]
+    pub(crate) fn view(&self) -> BatchView<'a> {
+        self.batch
     }
 
     /// Returns the offsets of the batch, from the consumer's position on.

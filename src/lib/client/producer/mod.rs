@@ -266,6 +266,27 @@ impl Producer {
         ))
     }
 
+    /// Like [`Producer::gapless`], with the producer id of a transactional id and its next epoch. It
+    /// has no transactions. Once it has written to a partition, the leader rejects the earlier
+    /// producers of that id, even their delayed requests.
+    #[cfg(feature = "console")]
+    pub(crate) async fn exclusive(
+        client: &Client,
+        transactional_id: &str,
+        on_delivery: impl FnMut(&DeliveryReport) + Send + 'static,
+    ) -> Result<Producer, ClientError> {
+        let mut identity = Transactions::open(client, transactional_id).await?.identity();
+        identity.transactional = false;
+        let accumulator = Arc::new(Accumulator::new(client.config().producer.clone()));
+        let mut sender =
+            Sender::new(client.clone(), Arc::clone(&accumulator), Box::new(on_delivery), None);
+        sender.after_failure = AfterFailure::Stop;
+        sender.identity = sender::IdentityState::Valid(identity);
+        sender.keeps_identity = true;
+        host::spawn(sender.run().boxed());
+        Ok(Producer { client: client.clone(), accumulator, transactions: None })
+    }
+
     fn start(
         client: &Client,
         on_delivery: sender::DeliveryCallback,

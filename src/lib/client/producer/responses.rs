@@ -146,7 +146,7 @@ impl Sender {
             ErrorCode::OutOfOrderSequenceNumber
             | ErrorCode::UnknownProducerId
             | ErrorCode::InvalidProducerEpoch
-                if self.identity != IdentityState::None && self.transactions.is_none() =>
+                if self.identity != IdentityState::None && !self.keeps_identity =>
             {
                 // The broker has lost the producer state, or considers the epoch outdated.
                 self.renew(Renewal::NewId);

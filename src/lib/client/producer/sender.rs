@@ -72,6 +72,8 @@ pub(super) struct Sender {
     /// Supplies the producer id of a transactional producer.
     pub(super) transactions: Option<Arc<Transactions>>,
     pub(super) after_failure: AfterFailure,
+    /// Whether a coordinator has issued the producer id. Another one would escape the fencing.
+    pub(super) keeps_identity: bool,
 }
 
 /// The policy for a partition's later records after one has failed.
@@ -214,6 +216,7 @@ impl Sender {
             None => IdentityState::None,
         };
         Sender {
+            keeps_identity: transactions.is_some(),
             client,
             accumulator,
             on_delivery,
@@ -870,7 +873,7 @@ impl Sender {
     /// Marks the producer id or its epoch for replacement. A transactional producer gets a new
     /// epoch when its transaction ends.
     pub(super) fn renew(&mut self, renewal: Renewal) {
-        if self.transactions.is_some() {
+        if self.keeps_identity {
             return;
         }
         match &mut self.identity {

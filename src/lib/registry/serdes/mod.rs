@@ -3,6 +3,8 @@
 
 mod deserializer;
 mod file;
+#[cfg(feature = "console")]
+mod id_translator;
 mod imports;
 mod payload;
 mod prefix;
@@ -18,6 +20,8 @@ use super::RegistryError;
 use crate::schema::{DataError, SchemaError};
 pub use deserializer::{Decoded, Decoding, Deserializer, has_schema_id};
 pub use file::{FileSelector, LocalSchema, SchemaFile, ensure_registered};
+#[cfg(feature = "console")]
+pub use id_translator::IdTranslator;
 pub use prefix::SchemaId;
 pub use primitive::Primitive;
 pub use serializer::Serializer;

@@ -24,7 +24,6 @@ pub struct SchemaTranslator {
     /// The target's version number of each referenced version of the source.
     referenced: HashMap<(String, i32), i32>,
     deserializer: Deserializer,
-    scratch: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -69,7 +68,6 @@ impl SchemaTranslator {
             to: to.to_owned(),
             schemas: HashMap::new(),
             referenced: HashMap::new(),
-            scratch: Vec::new(),
         }
     }
 
@@ -97,13 +95,10 @@ impl SchemaTranslator {
 
         // Binary data can start like the id of any schema, and must not be changed.
         let is_certain = header.is_some() || schema.in_topic_subject.is_some();
-        let other_part = match self.part {
-            RecordPart::Key => "-value",
-            RecordPart::Value => "-key",
-        };
-        let is_of_other_part = !schema.subjects.is_empty()
-            && schema.subjects.iter().all(|subject| subject.ends_with(other_part));
-        if !is_certain && (is_of_other_part || !self.decodes(bytes)?) {
+        if !is_certain
+            && (is_of_other_part(self.part, &schema.subjects)
+                || !decodes(&mut self.deserializer, &self.from, bytes)?)
+        {
             return Ok(None);
         }
         if !is_registered {
@@ -142,16 +137,6 @@ impl SchemaTranslator {
         Ok(Some(SourceSchema { text, in_topic_subject, subjects, prefix: None }))
     }
 
-    fn decodes(&mut self, bytes: &[u8]) -> Result<bool, RegistryError> {
-        self.scratch.clear();
-        match self.deserializer.decode(&self.from, bytes, None, &mut self.scratch) {
-            Ok(decoded) => Ok(decoded.is_some()),
-            Err(SerdeError::Data(_)) => Ok(false),
-            Err(SerdeError::Schema(reason)) => Err(RegistryError::Schema(reason)),
-            Err(SerdeError::Registry(error)) => Err(error),
-        }
-    }
-
     /// Registers a schema that was looked up, and sets its prefix.
     fn register(&mut self, id: SchemaId) -> Result<(), TranslateError> {
         let (Some(source), Some(target), Some(Some(schema))) =
@@ -176,6 +161,28 @@ impl SchemaTranslator {
             }
         });
         Ok(())
+    }
+}
+
+/// Returns whether only the keys have these subjects and `part` is the value, or the reverse.
+pub(super) fn is_of_other_part(part: RecordPart, subjects: &[String]) -> bool {
+    let other_part = match part {
+        RecordPart::Key => "-value",
+        RecordPart::Value => "-key",
+    };
+    !subjects.is_empty() && subjects.iter().all(|subject| subject.ends_with(other_part))
+}
+
+pub(super) fn decodes(
+    deserializer: &mut Deserializer,
+    topic: &str,
+    bytes: &[u8],
+) -> Result<bool, RegistryError> {
+    match deserializer.decode(topic, bytes, None, &mut Vec::new()) {
+        Ok(decoded) => Ok(decoded.is_some()),
+        Err(SerdeError::Data(_)) => Ok(false),
+        Err(SerdeError::Schema(reason)) => Err(RegistryError::Schema(reason)),
+        Err(SerdeError::Registry(error)) => Err(error),
     }
 }
 

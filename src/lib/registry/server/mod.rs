@@ -33,6 +33,8 @@ use self::auth::Authenticator;
 pub use self::authorizer::Authorization;
 use self::authorizer::{AuthorizerWatch, has_authorizer};
 use self::id_file::IdFile;
+#[cfg(feature = "console")]
+pub(super) use self::record::{Key as RecordKey, Setting};
 use self::routes::AccessPolicy;
 use self::store::Store;
 use crate::client::{

@@ -2,6 +2,7 @@
 //!
 //! The copy stops at the first record that cannot be delivered, so the target never has a gap.
 
+pub mod backup;
 mod checkpoints;
 mod copier;
 mod dead_letters;
@@ -46,10 +47,15 @@ pub trait Transform {
     fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError>;
 
     /// Returns whether it replaces every record, and is faster with many at a time.
-    fn is_parallel(&self) -> bool;
+    fn is_parallel(&self) -> bool {
+        false
+    }
 
-    /// Calls `take` with what replaces each record, in order, until it returns `Break`.
-    fn apply_all<'r>(&mut self, records: &[RecordView<'r>], take: &mut TakeResults<'_, 'r>);
+    /// Calls `take` with what replaces each record, in order, until it returns `Break`. Only a
+    /// parallel transform needs it.
+    fn apply_all<'r>(&mut self, _records: &[RecordView<'r>], _take: &mut TakeResults<'_, 'r>) {
+        unreachable!("the transform is not parallel");
+    }
 }
 
 /// Receives the results of [`Transform::apply_all`] for one record.

@@ -121,6 +121,21 @@ impl Copier<'_> {
     }
 }
 
+/// Passes all records to the job, or fails at the first that cannot be written.
+pub(super) fn write_fetched<'a>(
+    fetched: &Fetched,
+    route: &mut Route<'a>,
+    job: &mut Job<'a>,
+    transform: Option<&mut (dyn Transform + '_)>,
+) -> Result<(), ToolError> {
+    let end = fetched.next_offset();
+    match (FetchWriter { fetched, end, route, job, dead_letters: None }).write_all(transform) {
+        Ok(()) | Err(Stop::End) => Ok(()),
+        Err(Stop::Refused(_, error) | Stop::Failed(error)) => Err(error),
+        Err(Stop::Corrupt(error)) => Err(error.into()),
+    }
+}
+
 impl FetchWriter<'_, '_> {
     fn write_all(&mut self, mut transform: Option<&mut (dyn Transform + '_)>) -> Result<(), Stop> {
         if let Some(transform) = transform.as_deref_mut().filter(|it| it.is_parallel()) {

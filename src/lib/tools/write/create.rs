@@ -52,6 +52,11 @@ impl TopicSpec {
         let count = self.new.partitions.and_then(|count| usize::try_from(count).ok());
         keep_capacity(sources, &mut self.new.configs, source.partitions.len(), count.unwrap_or(0));
     }
+
+    /// Like [`Self::inherit`], for a source of which only the configs are left.
+    pub(in crate::tools) fn inherit_saved(&mut self, source: &TopicName, reporter: &dyn Reporter) {
+        self.new.configs = new_target_configs(source, &self.sources, &[], reporter);
+    }
 }
 
 /// Which configs a new topic inherits.

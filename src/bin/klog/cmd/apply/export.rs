@@ -39,41 +39,16 @@ pub fn command() -> Subcommand {
 }
 
 fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
-    fn unless_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
-        (!items.is_empty()).then_some(items)
-    }
-
     let out = ctx.out;
     let selection = &Selection::new(&args.pattern)?;
     let session = &Session::open_current(ctx)?;
     let mut file = Resources::default();
-    let mut read = |kind| {
-        match kind {
-            Kind::Topics => {
-                file.topics = unless_empty(topics::export(session, selection)?).map(TopicMap)
-            }
-            Kind::Users => file.users = unless_empty(users::export(session, selection)?),
-            Kind::Acls => file.acls = unless_empty(acls::export(session, selection)?),
-            Kind::Quotas => file.quotas = unless_empty(limits::export_quotas(session, selection)?),
-            Kind::GroupConfigs => {
-                file.group_configs = Some(limits::export_group_configs(session, selection)?)
-                    .filter(|groups| !groups.is_empty());
-            }
-            Kind::Schemas => {
-                match session::registry::find(ctx, args.kinds.registry.registry.as_deref())? {
-                    Some(registry) => {
-                        file.schemas = unless_empty(schemas::export(&registry, selection, out)?)
-                    }
-                    None => {
-                        out.info("no schema registry is configured, so the export has no schemas")
-                    }
-                }
-            }
-        }
-        Ok(())
-    };
     for (_, kind) in Kind::ALL.iter().filter(|(_, kind)| !args.kinds.without.contains(kind)) {
-        read(*kind).map_err(|error| kind.cannot_read(error, out))?;
+        let read = match kind {
+            Kind::Schemas => read_schemas(&mut file, &args, selection, ctx),
+            kind => read(&mut file, *kind, session, selection),
+        };
+        read.map_err(|error| kind.cannot_read(error, out))?;
     }
     if let Some(pattern) = selection.unmatched().next() {
         return Err(Failure::usage(format!("nothing matches '{pattern}'"))
@@ -86,4 +61,46 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
         return Ok(out.print_json(&file)?);
     }
     Ok(output::ignore_broken_pipe(io::stdout().write_all(file.to_yaml().as_bytes()))?)
+}
+
+/// Sets the key of a kind that the brokers have.
+pub(super) fn read(
+    file: &mut Resources,
+    kind: Kind,
+    session: &Session,
+    selection: &Selection,
+) -> anyhow::Result<()> {
+    match kind {
+        Kind::Topics => {
+            file.topics = unless_empty(topics::export(session, selection)?).map(TopicMap)
+        }
+        Kind::Users => file.users = unless_empty(users::export(session, selection)?),
+        Kind::Acls => file.acls = unless_empty(acls::export(session, selection)?),
+        Kind::Quotas => file.quotas = unless_empty(limits::export_quotas(session, selection)?),
+        Kind::GroupConfigs => {
+            file.group_configs = Some(limits::export_group_configs(session, selection)?)
+                .filter(|groups| !groups.is_empty());
+        }
+        Kind::Schemas => {}
+    }
+    Ok(())
+}
+
+fn read_schemas(
+    file: &mut Resources,
+    args: &ExportArgs,
+    selection: &Selection,
+    ctx: &Context,
+) -> anyhow::Result<()> {
+    match session::registry::find(ctx, args.kinds.registry.registry.as_deref())? {
+        Some(registry) => {
+            file.schemas = unless_empty(schemas::export(&registry, selection, ctx.out)?)
+        }
+        None => ctx.out.info("no schema registry is configured, so the export has no schemas"),
+    }
+    Ok(())
+}
+
+fn unless_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
+    (!items.is_empty()).then_some(items)
 }

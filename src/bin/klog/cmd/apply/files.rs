@@ -98,7 +98,7 @@ fn directory_of(file: &Path) -> &Path {
 }
 
 impl Declared {
-    fn merge(&mut self, resources: Resources, file: &Path) -> Result<(), Failure> {
+    pub(super) fn merge(&mut self, resources: Resources, file: &Path) -> Result<(), Failure> {
         let Resources { local_keys, topics, users, acls, quotas, group_configs, schemas, sasl: _ } =
             resources;
         self.local_keys.extend(local_keys);

@@ -8,6 +8,7 @@ pub mod export;
 pub mod files;
 mod limits;
 pub mod plan;
+pub mod saved;
 mod schemas;
 pub mod selection;
 pub mod topics;

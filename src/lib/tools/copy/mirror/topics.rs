@@ -274,7 +274,7 @@ impl Mirror<'_> {
 
         if !self.options.allows_loss {
             let after = effective_after(&targets, &to_list(&changes));
-            create::check_key_partitions(topic, existing, &after)?;
+            create::check_key_partitions(topic.partitions.len(), existing, &after)?;
             if compacts(&after) && existing.partitions.len() < topic.partitions.len() {
                 self.check_growth(topic).await?;
             }

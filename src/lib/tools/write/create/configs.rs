@@ -184,15 +184,15 @@ pub async fn check_lossless(
 
 /// Fails if records would keep their partition in a compacted target that has more of them.
 pub fn check_key_partitions(
-    source: &TopicInfo,
+    source_count: usize,
     target: &TopicInfo,
     targets: &Configs,
 ) -> Result<(), ToolError> {
-    if !compacts(targets) || target.partitions.len() <= source.partitions.len() {
+    if !compacts(targets) || target.partitions.len() <= source_count {
         return Ok(());
     }
     let message = "the target is compacted and has more partitions than the source, so later \
-         values and tombstones of a key would not replace the mirrored ones";
+         values and tombstones of a key would not replace the copied ones";
     Err(ToolError::new(ToolErrorKind::LossyTarget, message)
         .hint("delete the target topic first, or copy anyway with --allow-loss"))
 }

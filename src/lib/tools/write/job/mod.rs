@@ -40,6 +40,9 @@ pub enum Guarantee {
     Independent,
     /// Once a record fails, all later records of its partition fail too.
     Gapless,
+    /// Like `Gapless`, and a later job with this transactional id fences it in each partition that
+    /// it writes to.
+    Exclusive(String),
     /// Records are committed in transactions with this id.
     Transactional(String),
     /// Each transaction also stores positions, from which a later run resumes exactly.
@@ -107,7 +110,10 @@ impl<'a> Job<'a> {
     ) -> Result<Job<'a>, ToolError> {
         let activity = Arc::new(Activity::new(side, params.transactional_id().is_some()));
         let producer = to.wait(new_producer(to, &params, &activity))?;
-        let is_paced = matches!(params.guarantee, Guarantee::Gapless | Guarantee::Resumable(_));
+        let is_paced = matches!(
+            params.guarantee,
+            Guarantee::Gapless | Guarantee::Exclusive(_) | Guarantee::Resumable(_)
+        );
         Ok(Job {
             cancellation: None,
             to,
@@ -328,7 +334,9 @@ impl<'a> Job<'a> {
         match self.params.guarantee {
             // The transaction will be aborted anyway.
             Guarantee::Transactional(_) => {}
-            Guarantee::Resumable(_) => tokio::time::sleep(CANCEL_GRACE).await,
+            Guarantee::Exclusive(_) | Guarantee::Resumable(_) => {
+                tokio::time::sleep(CANCEL_GRACE).await
+            }
             // Its records never time out. A target that is only slow gets them all.
             Guarantee::Gapless if self.params.follows => loop {
                 tokio::time::sleep(CANCEL_GRACE).await;
@@ -345,7 +353,7 @@ impl<'a> Job<'a> {
 impl JobParams {
     fn transactional_id(&self) -> Option<&str> {
         match &self.guarantee {
-            Guarantee::Independent | Guarantee::Gapless => None,
+            Guarantee::Independent | Guarantee::Gapless | Guarantee::Exclusive(_) => None,
             Guarantee::Transactional(id) => Some(id),
             Guarantee::Resumable(progress) => Some(progress.transactional_id()),
         }
@@ -377,6 +385,7 @@ async fn new_producer(
     let producer = match (params.transactional_id(), &params.guarantee) {
         (Some(id), _) => Producer::transactional(to.client, id, on_delivery).await?,
         (None, Guarantee::Gapless) => Producer::gapless(to.client, on_delivery),
+        (None, Guarantee::Exclusive(id)) => Producer::exclusive(to.client, id, on_delivery).await?,
         (None, _) => Producer::new(to.client, on_delivery),
     };
     activity.watch(&producer);

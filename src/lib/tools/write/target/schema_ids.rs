@@ -122,14 +122,17 @@ pub(super) fn other_schema(id: i32) -> String {
 
 /// Returns the value of the header that names the schema of a part.
 #[inline]
-pub(super) fn id_header<'r>(headers: &[Header<'r>], part: RecordPart) -> Option<&'r [u8]> {
+pub(in crate::tools) fn id_header<'r>(
+    headers: &[Header<'r>],
+    part: RecordPart,
+) -> Option<&'r [u8]> {
     headers.iter().rfind(|header| header.key == part.header().as_bytes())?.value
 }
 
 /// Reads the id that follows the magic byte 0, in the header if there is one. Registries count
 /// from 1.
 #[inline]
-pub(super) fn schema_id(bytes: Option<&[u8]>, header: Option<&[u8]>) -> Option<i32> {
+pub(in crate::tools) fn schema_id(bytes: Option<&[u8]>, header: Option<&[u8]>) -> Option<i32> {
     let id = i32::from_be_bytes(*header.or(bytes)?.strip_prefix(&[0])?.first_chunk()?);
     (id > 0).then_some(id)
 }

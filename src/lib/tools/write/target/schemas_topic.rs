@@ -119,7 +119,7 @@ pub(super) fn is_registry_topic(name: &TopicName) -> bool {
     name.as_str() == SCHEMAS_TOPIC
 }
 
-pub(super) fn find_registry_topic(
+pub(in crate::tools) fn find_registry_topic(
     endpoint: Endpoint<'_>,
 ) -> Result<Option<TopicInfo>, ClientError> {
     let name = TopicName::new(SCHEMAS_TOPIC)?;

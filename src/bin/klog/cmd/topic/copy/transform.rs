@@ -164,25 +164,11 @@ impl<'a> RecordTransform<'a> {
     fn translate(&mut self, record: &mut InputRecord<'_>) -> Result<bool, TranslateError> {
         let mut has_changed = false;
         for (part, translator) in &mut self.translators {
-            let stored = match part {
-                RecordPart::Key => &mut record.key,
-                RecordPart::Value => &mut record.value,
-            };
-            let Some(bytes) = stored else { continue };
-            let name = part.header().as_bytes();
-            let header = record.headers.iter_mut().rfind(|(key, _)| **key == *name);
-            let header = header.and_then(|(_, value)| value.as_mut());
-            let old_header = header.as_ref().map(|header| &header[..]);
-            let Some(translated) = translator.translate(bytes, old_header)? else { continue };
-            // Producers in the target hash the key with its new id.
-            if *part == RecordPart::Key && header.is_none() {
-                record.partition = None;
-            }
-            match header {
-                Some(header) => *header = translated.into(),
-                None => *bytes = translated.into(),
-            }
-            has_changed = true;
+            let is_key = *part == RecordPart::Key;
+            has_changed |=
+                record.replace_schema_id(is_key, part.header(), &mut |bytes, header| {
+                    translator.translate(bytes, header)
+                })?;
         }
         Ok(has_changed)
     }

@@ -1,0 +1,20 @@
+//! Saves a cluster to a directory, and restores it to any moment.
+//!
+//! A backup is a series of runs. Each run adds segment files, and one file that describes them.
+//! `docs/reference/storage.md` has the format.
+
+mod deletions;
+mod directory;
+mod format;
+mod groups;
+mod moment;
+mod restore;
+mod save;
+mod schemas;
+mod segment;
+mod verify;
+
+pub use moment::{Moment, MomentParams, MomentTopic};
+pub use restore::{Restore, RestoreParams, RestoreSummary};
+pub use save::{Backup, BackupParams, RunSummary};
+pub use verify::Depth;

@@ -1,0 +1,195 @@
+//! Writes a moment of a backup to a cluster.
+//!
+//! The records are in no transaction, because a consumer with `read_uncommitted` would see those
+//! that a killed restore leaves. Instead, a restore is the only writer of its topics, so their end
+//! offsets say how far it has come. The progress store says which topics are its own.
+
+mod claims;
+mod groups;
+mod records;
+mod resume;
+mod topics;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use regex::Regex;
+
+use super::moment::{Moment, MomentTopic};
+use super::schemas;
+use super::verify::Depth;
+use crate::client::ClientError;
+use crate::records::error::Context as _;
+use crate::registry::RegistryClient;
+use crate::registry::archive::NewIds;
+use crate::tools::admin::state_topics::SCHEMAS_TOPIC;
+use crate::tools::admin::topic_config::Configs;
+use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, ProgressStore};
+use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::types::{TopicName, TopicPartition};
+use claims::Claim;
+
+/// This entry exists while a run may have records in flight.
+const WRITING_KEY: &str = "restore:writing";
+/// This entry exists while subjects may be in the registry's IMPORT mode.
+const IMPORTING_KEY: &str = "restore:importing";
+
+/// How to restore.
+pub struct RestoreParams<'a> {
+    /// What precedes the name of each topic.
+    pub prefix: &'a str,
+    /// The replication factor, or `None` to follow the source.
+    pub replicas: Option<i16>,
+    /// The overrides that the user has chosen for all topics.
+    pub configs: Configs,
+    /// Selects the groups. Each pattern is paired with its original text. No pattern selects all.
+    pub groups: Vec<(String, Regex)>,
+    /// Whether to leave the cluster's schemas, and the ids in the records, as they are.
+    pub keeps_schema_ids: bool,
+    /// Without it, the schemas go to the cluster's `_schemas`.
+    pub registry: Option<&'a RegistryClient>,
+    /// Whether a topic may lack a config that keeps its records.
+    pub allows_loss: bool,
+    /// Replaces the default topic of the progress.
+    pub progress_topic: Option<&'a TopicName>,
+}
+
+/// The result of [`Restore::run`].
+#[derive(Debug, Default)]
+pub struct RestoreSummary {
+    /// The number of records that this run has written.
+    pub records: u64,
+    /// The size of their keys and values.
+    pub bytes: u64,
+    /// The number of groups whose offsets it has set.
+    pub groups: usize,
+    /// One error for each group whose offsets it could not set.
+    pub errors: Vec<ToolError>,
+}
+
+/// The restore of one moment to one cluster.
+pub struct Restore<'a> {
+    moment: Moment,
+    to: Endpoint<'a>,
+    params: RestoreParams<'a>,
+    /// The target of each topic of the moment.
+    names: Vec<TopicName>,
+    reporter: &'a dyn Reporter,
+}
+
+/// The progress store of a run, and what earlier runs have stored in it.
+struct Progress<'a> {
+    job: Job<'a>,
+    entries: Entries,
+}
+
+/// A partition and its target.
+struct PartitionTarget {
+    topic_index: usize,
+    index: usize,
+    tp: TopicPartition,
+    /// The offset of its first record in the target.
+    base: i64,
+    /// The number of its records that the target is known to have.
+    written_count: u64,
+}
+
+impl<'a> Restore<'a> {
+    /// Verifies the backup, and fails if a target has other records. Changes nothing.
+    pub fn new(
+        mut moment: Moment,
+        to: Endpoint<'a>,
+        params: RestoreParams<'a>,
+        reporter: &'a dyn Reporter,
+    ) -> Result<Restore<'a>, ToolError> {
+        let mut names = Vec::new();
+        for name in moment.topics.iter().map(MomentTopic::name) {
+            let prefixed =
+                TopicName::new(&format!("{}{name}", params.prefix)).map_err(ClientError::from);
+            names.push(prefixed.with_context(|| format!("cannot add the prefix to '{name}'"))?);
+        }
+        if params.progress_topic.is_some_and(|topic| names.contains(topic)) {
+            return Err(ToolError::invalid("--progress-topic needs a topic of its own"));
+        }
+        moment.verify(Depth::Batches)?;
+        let mut restore = Restore { moment, to, params, names, reporter };
+        restore.find_claims(&restore.store().peek(to, reporter)?)?;
+        restore.moment.report_deleted_records(reporter);
+        Ok(restore)
+    }
+
+    /// Returns what is restored.
+    pub fn moment(&self) -> &Moment {
+        &self.moment
+    }
+
+    /// Writes what earlier runs have left. `on_progress` receives the number of records that the
+    /// target has.
+    pub fn run(
+        &mut self,
+        cancellation: &CancellationToken,
+        on_progress: &mut dyn FnMut(u64),
+    ) -> Result<RestoreSummary, ToolError> {
+        let guarantee = Guarantee::Resumable(Box::new(self.store()));
+        let params = JobParams { guarantee, follows: false, on_delivery: Arc::new(|_| {}) };
+        let mut job = Job::new(self.to, params, self.reporter)?;
+        job.cancellation = Some(cancellation.clone());
+        let entries = job.load_progress(self.params.replicas)?;
+        let mut progress = Progress { job, entries };
+
+        let claims = self.find_claims(&progress.entries)?;
+        let new_ids = self.restore_schemas(&mut progress)?;
+        let claims: Vec<Claim> = self.prepare_topics(claims)?;
+        let mut targets = self.store_claims(&claims, &mut progress)?;
+        let totals = self.write_records(&mut targets, &new_ids, &mut progress, on_progress)?;
+        if cancellation.is_cancelled() {
+            let message = "interrupted before the end of the backup: the restore is incomplete";
+            let error = ToolError::new(ToolErrorKind::Cancelled, message);
+            return Err(error.hint("run the same command again to resume"));
+        }
+        let mut summary = RestoreSummary {
+            records: totals.records,
+            bytes: totals.bytes,
+            ..RestoreSummary::default()
+        };
+        self.restore_groups(&targets, &claims, &mut progress, &mut summary)?;
+        progress.job.commit()?;
+        Ok(summary)
+    }
+
+    fn restore_schemas(&self, progress: &mut Progress<'_>) -> Result<NewIds, ToolError> {
+        let Moment { schemas, topics, other_subjects, .. } = &self.moment;
+        let used = topics.iter().flat_map(MomentTopic::contents).flat_map(|it| &it.schema_ids);
+        let saved = schemas.without(other_subjects, &BTreeSet::from_iter(used.copied()));
+        let has_topic = self.names.iter().any(|name| name.as_str() == SCHEMAS_TOPIC);
+        if self.params.keeps_schema_ids || has_topic || saved.subjects().next().is_none() {
+            return Ok(NewIds::new());
+        }
+
+        let was_interrupted = progress.entries.contains_key(IMPORTING_KEY);
+        progress.job.put(IMPORTING_KEY, Some(""))?;
+        progress.job.commit()?;
+        let target = (self.to, self.params.registry);
+        let restored = schemas::restore(&saved, target, was_interrupted, self.reporter);
+        let new_ids = restored.map_err(|error| {
+            let flag = "to restore only the records, as they are, pass --keep-schema-ids";
+            let hint =
+                error.hint.as_ref().map_or(flag.to_owned(), |hint| format!("{hint}; {flag}"));
+            error.context("cannot restore the schemas").hint(hint)
+        })?;
+        progress.job.put(IMPORTING_KEY, None)?;
+        progress.job.commit()?;
+        if !new_ids.is_empty() {
+            self.reporter
+                .info("the registry has other ids for some schemas, and the records get them");
+        }
+        Ok(new_ids)
+    }
+
+    /// Stored progress depends on the id.
+    fn store(&self) -> ProgressStore {
+        let id =
+            format!("klog-restore-{}-{}", self.moment.directory.manifest.id, self.params.prefix);
+        ProgressStore::new(id.trim_end_matches('-'), self.params.progress_topic)
+    }
+}

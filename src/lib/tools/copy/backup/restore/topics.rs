@@ -1,0 +1,155 @@
+//! Creates the topics of a restore, with configs under which their records stay.
+
+use super::Restore;
+use super::claims::{Claim, Existing};
+use crate::client::{AlterOp, NewTopic, TopicInfo, try_concurrently};
+use crate::records::time::now_ms;
+use crate::tools::ToolError;
+use crate::tools::admin::retention::{RETENTION_BYTES, RETENTION_MS, limit};
+use crate::tools::admin::topic_config::{
+    CLEANUP_POLICY, Configs, affects_retention, effective, effective_after, overrides, values_equal,
+};
+use crate::tools::copy::backup::moment::MomentTopic;
+use crate::tools::copy::partitions_of;
+use crate::tools::write::create::{
+    ConfigChanges, Probe, TopicCreator, TopicSpec, check_key_partitions, to_list,
+};
+use crate::types::TopicName;
+
+const MESSAGE_BYTES: &str = "max.message.bytes";
+
+impl Restore<'_> {
+    /// Returns a claim for each topic.
+    pub(super) fn prepare_topics(&self, states: Vec<Existing>) -> Result<Vec<Claim>, ToolError> {
+        let mut creator = TopicCreator::new(self.to.client, self.reporter);
+        creator.allows_loss = self.params.allows_loss;
+        let each = states.into_iter().enumerate().map(async |(index, state)| {
+            let name = &self.names[index];
+            let prepared =
+                self.prepare_topic(&creator, (&self.moment.topics[index], name), state).await;
+            prepared.map_err(|error| error.context(format!("cannot prepare topic '{name}'")))
+        });
+        let topics = self.to.wait(try_concurrently(each))?;
+
+        let tps = Vec::from_iter(topics.iter().flat_map(|(topic, _)| partitions_of(topic)));
+        let logs = self.to.watermarks(&tps)?.require_all()?;
+        let mut claims = Vec::new();
+        for (index, (topic, earlier)) in topics.into_iter().enumerate() {
+            // A record that has arrived since then follows the start, and counts as another's.
+            let start = |tp| logs.of(&tp).map_or(0, |(start, _)| start.get());
+            let ends = partitions_of(&topic).into_iter().map(start).collect();
+            claims.push(self.claim(index, &topic, earlier, ends));
+        }
+        Ok(claims)
+    }
+
+    async fn prepare_topic(
+        &self,
+        creator: &TopicCreator<'_>,
+        (saved, name): (&MomentTopic, &TopicName),
+        state: Existing,
+    ) -> Result<(TopicInfo, Option<Claim>), ToolError> {
+        let client = self.to.client;
+        let count = saved.partitions.len();
+        let (existing, claim) = match state {
+            Existing::Claimed(topic, claim) => (topic, Some(claim)),
+            Existing::Empty(topic) => {
+                self.adopt(creator, &self.spec(saved, name), &topic, count).await?;
+                (topic, None)
+            }
+            Existing::Missing => {
+                let mut spec = self.spec(saved, name);
+                creator.validate(&mut spec, saved.replicas, Probe::OnePartition).await?;
+                creator.create(&spec).await?;
+                let topic = client.wait_for_topic(name, count).await?;
+                creator.override_defaults(&spec).await?;
+                (topic, None)
+            }
+        };
+        if existing.partitions.len() >= count {
+            return Ok((existing, claim));
+        }
+        let wanted = i32::try_from(count).unwrap_or(i32::MAX);
+        client.admin().create_partitions(name, wanted, &[], false).await?;
+        Ok((client.wait_for_topic(name, count).await?, claim))
+    }
+
+    /// Gives an empty topic the saved configs. A consumer may have had it created with the defaults.
+    async fn adopt(
+        &self,
+        creator: &TopicCreator<'_>,
+        spec: &TopicSpec,
+        topic: &TopicInfo,
+        count: usize,
+    ) -> Result<(), ToolError> {
+        let entries = creator.describe(topic.name.as_str()).await?;
+        let own = overrides(&entries);
+        let mut wanted = spec.new.configs.clone();
+        wanted.extend(spec.chosen.clone());
+        let mut changes = ConfigChanges::new();
+        for name in own.keys().filter(|name| !wanted.contains_key(*name)) {
+            if affects_retention(name)
+                || name.starts_with("message.timestamp.")
+                || name == MESSAGE_BYTES
+            {
+                changes.insert(name.clone(), AlterOp::Delete);
+            }
+        }
+        wanted
+            .retain(|name, value| !own.get(name).is_some_and(|own| values_equal(name, own, value)));
+        changes.extend(wanted.into_iter().map(|(name, value)| (name, AlterOp::Set(value))));
+        if !self.params.allows_loss {
+            check_key_partitions(count, topic, &effective_after(&entries, &to_list(&changes)))?;
+        }
+        creator.alter(topic.name.as_str(), changes, false).await?;
+        creator.override_defaults(spec).await
+    }
+
+    fn spec(&self, saved: &MomentTopic, name: &TopicName) -> TopicSpec {
+        let mut configs = saved.configs.clone();
+        for (config, value) in raised_limits(saved) {
+            if !self.params.configs.contains_key(&config) {
+                self.reporter.info(&format!(
+                    "topic '{name}' gets {config}={value} to keep its saved records"
+                ));
+                configs.overrides.insert(config, value);
+            }
+        }
+        configs.inherited.retain(|name, _| !configs.overrides.contains_key(name));
+        let new = NewTopic {
+            name: name.to_string(),
+            partitions: i32::try_from(saved.partitions.len()).ok(),
+            replicas: self.params.replicas,
+            ..NewTopic::default()
+        };
+        let mut spec =
+            TopicSpec { sources: configs.entries(), new, chosen: self.params.configs.clone() };
+        spec.inherit_saved(saved.name(), self.reporter);
+        spec
+    }
+}
+
+/// Returns new values for the saved limits that the records exceed.
+fn raised_limits(saved: &MomentTopic) -> Configs {
+    let configs = effective(&saved.configs.entries());
+    let exceeds =
+        |name, value: u64| limit(&configs, name).is_some_and(|limit| value > limit.unsigned_abs());
+    let mut raised = Configs::new();
+    if configs.get(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete")) {
+        let age_ms = saved.times_ms().map_or(0, |times| now_ms().saturating_sub(*times.start()));
+        let bytes_len = saved.contents().map(|contents| contents.bytes_len).max().unwrap_or(0);
+        for (name, value) in
+            [(RETENTION_MS, age_ms.max(0).unsigned_abs()), (RETENTION_BYTES, bytes_len)]
+        {
+            if exceeds(name, value) {
+                raised.insert(name.to_owned(), "-1".to_owned());
+            }
+        }
+    }
+    let batch_bytes = saved.contents().map(|contents| contents.batch_bytes_max).max().unwrap_or(0);
+    if exceeds(MESSAGE_BYTES, batch_bytes as u64) {
+        // A batch may be compressed less well when it is written again.
+        raised.insert(MESSAGE_BYTES.to_owned(), (batch_bytes + batch_bytes / 8).to_string());
+    }
+    raised
+}

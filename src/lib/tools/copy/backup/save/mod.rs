@@ -1,0 +1,305 @@
+//! Performs the runs of a backup.
+//!
+//! A run fetches the groups, then the end offsets, then the schemas. So no group is past the end of
+//! its saved records, and no saved record lacks its schema.
+
+mod records;
+mod topics;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use regex::Regex;
+
+use super::directory::{DirectoryWriter, check_size};
+use super::format::{Manifest, Run, SavedPartition, State, TopicKey};
+use super::groups::FetchedGroups;
+use super::schemas;
+use super::segment::SegmentWriter;
+use crate::client::{ClientError, Cluster, TopicInfo};
+use crate::records::time::now_ms;
+use crate::registry::RegistryClient;
+use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::types::{Offset, TopicName, TopicPartition};
+
+const GAP_HINT: &str = "the backup is otherwise complete; run it more often, or use --follow";
+
+/// What a backup saves.
+pub struct BackupParams<'a> {
+    /// Selects the groups. Each pattern is paired with its original text. No pattern selects all.
+    pub groups: Vec<(String, Regex)>,
+    /// Whether to save the schemas.
+    pub saves_schemas: bool,
+    /// Without it, the schemas come from the cluster's `_schemas`.
+    pub registry: Option<&'a RegistryClient>,
+    /// How long to wait for open transactions. Without it, the next run saves what they hide.
+    pub timeout: Option<Duration>,
+}
+
+/// The result of [`Backup::run`].
+#[derive(Debug, Default)]
+pub struct RunSummary {
+    /// The number of new records.
+    pub records: u64,
+    /// The size of their batches.
+    pub bytes: u64,
+    /// The number of groups that have offsets in the selected topics.
+    pub groups: usize,
+    /// Whether a restore can use the run.
+    pub is_complete: bool,
+    /// What the cluster had lost before it was saved.
+    pub losses: Vec<ToolError>,
+    /// What a later run may still save.
+    pub errors: Vec<ToolError>,
+}
+
+/// A locked directory, and the cluster that is saved to it.
+pub struct Backup<'a> {
+    from: Endpoint<'a>,
+    params: BackupParams<'a>,
+    writer: DirectoryWriter,
+    /// The state after the committed runs. It is read again after a failure.
+    committed: Option<State>,
+    /// The losses of the incomplete runs at the end.
+    unreported: Vec<String>,
+    reporter: &'a dyn Reporter,
+}
+
+/// A run in progress.
+struct Saver<'b, 'a> {
+    backup: &'b mut Backup<'a>,
+    committed: State,
+    state: State,
+    cluster_id: Option<String>,
+    started: Instant,
+    time_ms: i64,
+    /// The generation of each selected topic.
+    keys: BTreeMap<TopicName, TopicKey>,
+    /// The offset up to which each partition is to be saved.
+    ends: BTreeMap<TopicPartition, Offset>,
+    /// The partitions in which an open transaction hides records from this run.
+    held_back: BTreeSet<TopicPartition>,
+    /// The other partitions, once they are saved up to their ends.
+    caught_up: Vec<TopicPartition>,
+    /// The partitions for which no earlier run has set a start. Nothing before it is a gap.
+    loose_starts: BTreeSet<TopicPartition>,
+    /// The files since the last commit, by partition. Tombstones follow in `tombstones`.
+    files: BTreeMap<TopicPartition, SegmentWriter>,
+    tombstones: Vec<SegmentWriter>,
+    /// The losses since the last commit.
+    losses: Vec<String>,
+    summary: RunSummary,
+    cancellation: Option<&'b CancellationToken>,
+}
+
+impl<'a> Backup<'a> {
+    /// Locks the directory, and creates it if it is missing.
+    pub fn open(
+        path: &Path,
+        from: Endpoint<'a>,
+        params: BackupParams<'a>,
+        reporter: &'a dyn Reporter,
+    ) -> Result<Backup<'a>, ToolError> {
+        let writer = DirectoryWriter::open(path)?;
+        Ok(Backup { from, params, writer, committed: None, unreported: Vec::new(), reporter })
+    }
+
+    /// Returns whether an earlier run has saved a topic with this name.
+    pub fn has_topic(&mut self, name: &str) -> Result<bool, ToolError> {
+        let state = self.take_committed()?;
+        let has_topic = state.topics.keys().any(|key| key.name.as_str() == name);
+        self.committed = Some(state);
+        Ok(has_topic)
+    }
+
+    /// Saves what is new in `topics`, which are among all those of `cluster`. `definitions` has a
+    /// text for each name. `on_progress` receives the number of saved records.
+    pub fn run(
+        &mut self,
+        (cluster, topics): (&Cluster, &[TopicInfo]),
+        definitions: BTreeMap<String, String>,
+        cancellation: Option<&CancellationToken>,
+        on_progress: &mut dyn FnMut(u64),
+    ) -> Result<RunSummary, ToolError> {
+        self.check_cluster(cluster)?;
+        let committed = self.take_committed()?;
+        let mut saver = Saver {
+            backup: self,
+            state: committed.clone(),
+            committed,
+            cluster_id: cluster.id.clone(),
+            started: Instant::now(),
+            time_ms: 0,
+            keys: BTreeMap::new(),
+            ends: BTreeMap::new(),
+            held_back: BTreeSet::new(),
+            caught_up: Vec::new(),
+            loose_starts: BTreeSet::new(),
+            files: BTreeMap::new(),
+            tombstones: Vec::new(),
+            losses: Vec::new(),
+            summary: RunSummary::default(),
+            cancellation,
+        };
+        saver.state.definitions.extend(definitions);
+        saver.save(cluster, topics, on_progress)?;
+        let Saver { committed, mut summary, .. } = saver;
+        self.committed = Some(committed);
+        if summary.is_complete {
+            let loss = |message| ToolError::new(ToolErrorKind::SourceGap, message).hint(GAP_HINT);
+            summary.losses = std::mem::take(&mut self.unreported).into_iter().map(loss).collect();
+        }
+        Ok(summary)
+    }
+
+    fn check_cluster(&self, cluster: &Cluster) -> Result<(), ToolError> {
+        let directory = &self.writer.directory;
+        let (Some(saved), Some(found)) = (&directory.manifest.cluster_id, &cluster.id) else {
+            return Ok(());
+        };
+        if saved == found {
+            return Ok(());
+        }
+        let message = format!(
+            "{} is a backup of the cluster with id {saved}, and this cluster has id {found}",
+            directory.path.display()
+        );
+        Err(ToolError::new(ToolErrorKind::OtherCluster, message)
+            .hint("select that cluster, or name a new directory"))
+    }
+
+    fn take_committed(&mut self) -> Result<State, ToolError> {
+        if let Some(state) = self.committed.take() {
+            return Ok(state);
+        }
+        self.writer.discard_uncommitted()?;
+        let mut state = State::default();
+        let mut lost_file = Ok(());
+        let directory = &self.writer.directory;
+        self.unreported.clear();
+        directory.for_each_run(&mut |run| {
+            state.apply(run.changes);
+            self.unreported.extend(run.losses);
+            if run.is_complete {
+                self.unreported.clear();
+            }
+            if lost_file.is_ok() {
+                lost_file = run.files.iter().try_for_each(|file| {
+                    check_size(&directory.path.join(file.path()), file.bytes_len)
+                });
+            }
+        })?;
+        lost_file.map(|()| state)
+    }
+}
+
+impl Saver<'_, '_> {
+    fn save(
+        &mut self,
+        cluster: &Cluster,
+        topics: &[TopicInfo],
+        on_progress: &mut dyn FnMut(u64),
+    ) -> Result<(), ToolError> {
+        let from = self.backup.from;
+        let mut groups =
+            from.wait(FetchedGroups::fetch(from.client, &self.backup.params.groups))?;
+        let logs = self.fetch_ends(topics)?;
+        self.time_ms = now_ms().max(self.manifest().time_ms + 1);
+        self.update_topics(cluster, topics, &logs)?;
+        self.update_configs()?;
+        self.update_groups(&mut groups);
+        self.update_schemas();
+
+        let saved = self.save_records(cluster, on_progress).and_then(|()| self.save_tombstones());
+        self.summary.is_complete = match saved {
+            Ok(()) => true,
+            Err(error) if matches!(error.kind, ToolErrorKind::Cancelled) => false,
+            Err(error) => return Err(error),
+        };
+        self.commit(self.summary.is_complete)
+    }
+
+    fn update_groups(&mut self, groups: &mut FetchedGroups) {
+        let mut names = BTreeSet::new();
+        for key in self.keys.values() {
+            let saved = self.state.groups.entry(key.clone()).or_default();
+            groups.update(&key.name, saved, &self.backup.params.groups);
+            names.extend(saved.keys().cloned());
+        }
+        for (text, pattern) in &self.backup.params.groups {
+            if self.backup.params.timeout.is_some() && !names.iter().any(|it| pattern.is_match(it))
+            {
+                let warning = format!("no group with offsets in these topics matches '{text}'");
+                self.backup.reporter.warn(&warning);
+            }
+        }
+        self.summary.groups = names.len();
+        self.summary.errors.append(&mut groups.errors);
+    }
+
+    fn update_schemas(&mut self) {
+        let Backup { from, params, reporter, .. } = &*self.backup;
+        if !params.saves_schemas {
+            return;
+        }
+        match schemas::fetch(*from, params.registry, *reporter) {
+            Ok(archive) => self.state.schemas.get_or_insert_default().update(archive),
+            Err(error) => self.summary.errors.push(
+                error
+                    .context("cannot save the schemas")
+                    .hint("to leave them out, pass --without schemas"),
+            ),
+        }
+    }
+
+    /// Commits the files and changes since the last commit.
+    fn commit(&mut self, is_complete: bool) -> Result<(), ToolError> {
+        let mut manifest = self.manifest().clone();
+        let writers =
+            std::mem::take(&mut self.files).into_values().chain(self.tombstones.drain(..));
+        let (files, partial) = writers.map(SegmentWriter::finish).unzip();
+        let run = Run {
+            previous_checksum: String::new(),
+            since_ms: manifest.time_ms,
+            time_ms: self.time_ms,
+            is_complete,
+            changes: self.state.changes_since(&self.committed),
+            files,
+            losses: std::mem::take(&mut self.losses),
+        };
+        self.backup.unreported.extend(run.losses.iter().cloned());
+        let is_empty =
+            run.changes == State::default() && run.files.is_empty() && run.losses.is_empty();
+        let has_file = !is_empty || (is_complete && manifest.has_incomplete_run);
+        if has_file {
+            manifest.has_incomplete_run = !is_complete;
+        }
+        if is_complete {
+            manifest.time_ms = self.time_ms;
+        }
+        manifest.cluster_id = manifest.cluster_id.or(self.cluster_id.clone());
+        self.backup.writer.commit(manifest, has_file.then_some((run, partial)))?;
+        self.committed.clone_from(&self.state);
+        if let Some(status) = self.backup.reporter.status() {
+            status.on_commit();
+        }
+        Ok(())
+    }
+
+    fn manifest(&self) -> &Manifest {
+        &self.backup.writer.directory.manifest
+    }
+
+    fn partition(&mut self, tp: &TopicPartition) -> &mut SavedPartition {
+        let topic = self.state.topics.get_mut(&self.keys[&tp.topic]).expect("it is selected");
+        &mut topic.partitions[tp.partition.get().unsigned_abs() as usize]
+    }
+
+    /// Leaves a partition behind in this run.
+    fn give_up(&mut self, tp: &TopicPartition, error: ClientError) {
+        self.ends.remove(tp);
+        self.held_back.remove(tp);
+        self.summary.errors.push(ToolError::from(error).context(format!("cannot save {tp}")));
+    }
+}

@@ -1,0 +1,63 @@
+//! Schemas keep their ids, or the records get the target's.
+
+use super::Scene;
+
+/// `register CLUSTER SUBJECT FIELD…` registers a record of optional numbers.
+const REGISTER: &str = r#"register() {
+    local cluster=$1 subject=$2 fields=; shift 2
+    for name; do fields+="{\"name\":\"$name\",\"type\":\"int\",\"default\":0},"; done
+    $cluster schema register $subject - --type avro <<< "{\"type\":\"record\",\"name\":\"R\",\"fields\":[${fields%,}]}"
+}
+"#;
+/// The first version of `t-value` is soft-deleted, and a record uses it.
+const FILL: &str = r#"register a unused-value u; register a t-value x; a produce t <<< '{"x":1}'
+    register a t-value x y; a produce t <<< '{"x":2,"y":3}'; a schema delete t-value:1 -y
+    a schema compatibility t-value FULL; echo 1 | a produce unused --value-schema raw"#;
+const DECODED: &str = r#"{"x":1} {"x":2,"y":3}"#;
+
+fn filled() -> Scene {
+    let scene = Scene::with("with: registry");
+    scene.ok(&format!("{REGISTER}{FILL}"));
+    scene
+}
+
+#[test]
+fn ids_stay_with_or_without_a_known_registry() {
+    // Brokers that are named by their address have no known registry.
+    for [from, to] in [["a", "b"], ["klog -b $A", "klog -b $B"]] {
+        let scene = filled();
+        let brokers = format!("A={}; B={}", scene.a.brokers(), scene.b.brokers());
+        scene.ok(&format!("{brokers}; {from} backup dir; {to} restore dir; {to} restore dir"));
+        scene.wait_for("test \"$(a export)\" = \"$(b export)\"");
+        assert_eq!(scene.words("b consume t -e -s avro"), DECODED);
+        assert_eq!(
+            scene.ok("b consume t -e -f %s | od -c"),
+            scene.ok("a consume t -e -f %s | od -c")
+        );
+        scene.ok(&format!("{REGISTER}register b t-value x y z"));
+    }
+}
+
+#[test]
+fn records_get_the_ids_of_a_registry_that_uses_theirs() {
+    let scene = filled();
+    // This key starts like schema id 2.
+    scene.ok("echo 33554432:x | a produce binary -K: --key-schema int64; a backup dir");
+    scene.ok(&format!("{REGISTER}for name in p q r s; do register b $name $name; done"));
+    let unnamed = format!("klog -b {} restore dir", scene.b.brokers());
+    scene.run(&unnamed).assert_failure(1, &["is another schema", "--registry"]);
+
+    scene.ok("b restore dir -t t -t binary; b restore dir -t t");
+    assert_eq!(scene.words("b consume t -e -s avro"), DECODED);
+    assert_eq!(scene.words("b consume binary -e -s key=int64 -f %k"), "33554432");
+    let subjects = scene.ok("b schema list");
+    assert!(subjects.contains("t-value") && !subjects.contains("unused"), "{subjects}");
+}
+
+#[test]
+fn a_schema_that_was_deleted_permanently_still_decodes_old_records() {
+    let scene = filled();
+    scene.ok("a backup dir; a schema delete t-value -y; a schema delete t-value --permanent -y");
+    scene.ok(&format!("{REGISTER}register a t-value other; a backup dir; b restore dir"));
+    assert_eq!(scene.words("b consume t -e -s avro"), DECODED);
+}
