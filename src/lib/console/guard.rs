@@ -55,8 +55,8 @@ impl Guard {
         self.public_url.as_ref().map_or("", |url| url.prefix.as_str())
     }
 
-    /// Removes the path prefix, unless the proxy has. Returns a redirect for the bare prefix, from
-    /// which relative links would leave it.
+    /// Removes the path prefix, unless the proxy has. Returns a redirect for the bare prefix, which
+    /// the path of the cookie does not cover.
     fn remove_prefix(&self, request: &mut Request) -> Option<Response> {
         if self.prefix().is_empty() {
             return None;
@@ -76,26 +76,27 @@ impl Guard {
             return redirect;
         }
         let path = request.uri().path().to_owned();
+        let root = root_of(&path, self.public_url.as_ref());
         if let Err(error) = self.check_source(&request) {
-            return render::rejection(&path, request.headers(), &error, None);
+            return render::rejection(&root, request.headers(), &error, None);
         }
         if pages::is_static_file(&path) {
             return next.run(request).await;
         }
         if self.gate.is_endpoint(&path) {
-            return self.gate.serve_endpoint(request).await;
+            return self.gate.serve_endpoint(&root, request).await;
         }
 
         let headers = request.headers().clone();
         let Some(caller) = self.gate.authenticate(&headers).await else {
-            return self.gate.ask_for_credentials(&path, &headers);
+            return self.gate.ask_for_credentials(&root, &headers);
         };
-        if let Some(redirect) = without_token(&request) {
+        if let Some(redirect) = without_token(&root, &request) {
             return redirect;
         }
         if self.read_only && !request.method().is_safe() {
             let error = PageError::forbidden("this console is read-only");
-            return render::rejection(&path, &headers, &error, None);
+            return render::rejection(&root, &headers, &error, None);
         }
         caller.serve(request, next).await
     }
@@ -137,7 +138,7 @@ impl Guard {
 
 /// Returns a redirect that takes the token out of the address bar of a browser that is already
 /// authenticated. For any other, `assets/login.js` does that.
-fn without_token(request: &Request) -> Option<Response> {
+fn without_token(root: &str, request: &Request) -> Option<Response> {
     let pairs = request.uri().query()?.split('&');
     let (tokens, rest): (Vec<_>, Vec<_>) = pairs.partition(|pair| pair.starts_with("token="));
     if tokens.is_empty() {
@@ -145,7 +146,7 @@ fn without_token(request: &Request) -> Option<Response> {
     }
     let path = request.uri().path();
     let relative = path.trim_start_matches(['/', '\\']);
-    let location = format!("{}{relative}?{}", root_of(path), rest.join("&"));
+    let location = format!("{root}{relative}?{}", rest.join("&"));
     Some(Redirect::to(location.trim_end_matches('?')).into_response())
 }
 

@@ -60,7 +60,7 @@ pub struct ConsoleConfig {
     /// generated.
     pub token: Option<String>,
     /// If set, each user signs in with their own SASL credentials, for at most this long. Neither
-    /// the token nor the credentials of `client` and `registry` are then used.
+    /// the token nor the credentials of `client` are then used, also not for `registry`.
     pub session_lifetime: Option<Duration>,
     /// The klog binary, which runs jq workers and node actions.
     pub program: PathBuf,

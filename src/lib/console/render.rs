@@ -70,7 +70,7 @@ pub fn page(request: &PageRequest, template: &str, context: Value) -> Result<Res
 pub fn html(request: &PageRequest, template: &str, mut context: Value) -> Result<String> {
     let config = &request.console.config;
     context["params"] = request.params_json();
-    context["root"] = json!(root_of(&request.path));
+    context["root"] = json!(root_of(&request.path, config.public_url.as_ref()));
     context["console"] = json!({
         "list_query": request.query(LIST_PARAMS),
         "template": template,
@@ -94,13 +94,13 @@ pub fn error(request: &PageRequest, headers: &HeaderMap, error: &PageError) -> R
 /// Renders an error for a request that the guard rejected. It reveals nothing about the cluster.
 /// `form` names the credentials to ask for.
 pub fn rejection(
-    path: &str,
+    root: &str,
     headers: &HeaderMap,
     error: &PageError,
     form: Option<&str>,
 ) -> Response {
     let mut context = error.json();
-    context["root"] = json!(root_of(path));
+    context["root"] = json!(root);
     context["form"] = json!(form);
     error_response(headers, error, &|| Ok(Html(fragment("rejection", &context)?).into_response()))
 }

@@ -58,6 +58,19 @@ export async function proxyChecks({ origin, prefix }) {
     await work(proxy, `${prefix}-removed`);
   });
 
+  await check("with a public URL, a removed prefix needs no final slash", async () => {
+    const proxy = await startProxy({ removesPrefix: true });
+    const server = await start(`console --listen 127.0.0.1:0 --json --public-url ${proxy.url} -X default.api.timeout.ms=30000`);
+    const { url, address } = JSON.parse(server.line);
+    proxy.upstream = address;
+    await page.goto(`${proxy.url}${new URL(url).search}`, { waitUntil: "commit" });
+    await shows("h1", /Cluster/);
+    assert.equal(page.url(), `${proxy.url}/`);
+    assert.deepEqual(proxy.escaped, []);
+    await page.goto("about:blank");
+    await server.stop();
+  });
+
   await check("with a public URL, a proxy may keep its prefix and host name", async () => {
     const proxy = await startProxy({ removesPrefix: false });
     const server = await start(`console --listen 127.0.0.1:0 --json --public-url ${proxy.url}/ -X default.api.timeout.ms=30000`);

@@ -25,6 +25,7 @@ acls:
   - { user: alice, allow: alter, cluster: true }
   - { user: bob, allow: read, topic: orders }
 ";
+const INHERIT: &str = "basic.auth.credentials.source=SASL_INHERIT";
 const TOKEN: &str = "0123456789abcdef";
 
 /// The requests of one session.
@@ -121,12 +122,26 @@ fn the_registry_receives_only_the_users_credentials() {
     let sandbox = cluster(CLUSTER);
     let registry = MockServer::with_statuses(&["200 OK"], "[]");
     let url = registry.url.replace("//", "//operator:password@");
-    let console = console(&sandbox, &["--registry", &url]);
+    let console = console(&sandbox, &["--registry", &url, "-X", INHERIT]);
     for user in ["alice", "bob"] {
         let earlier = registry.requests().len();
         assert_eq!(sign_in(&console, user).get("/schemas").0, 200);
         let expected = format!("Basic {}", STANDARD.encode(format!("{user}:{user}-secret")));
         let requests = registry.requests().split_off(earlier);
+        assert!(!requests.is_empty());
+        assert!(requests.iter().all(|request| request.authorization == expected), "{requests:?}");
+    }
+}
+
+#[test]
+fn no_other_registry_receives_a_password() {
+    let sandbox = cluster(CLUSTER);
+    let own = format!("Basic {}", STANDARD.encode("operator:password"));
+    for (start, expected) in [("//", ""), ("//operator:password@", &own)] {
+        let registry = MockServer::with_statuses(&["200 OK"], "[]");
+        let console = console(&sandbox, &["--registry", &registry.url.replace("//", start)]);
+        assert_eq!(sign_in(&console, "alice").get("/schemas").0, 200);
+        let requests = registry.requests();
         assert!(!requests.is_empty());
         assert!(requests.iter().all(|request| request.authorization == expected), "{requests:?}");
     }
@@ -294,7 +309,11 @@ fn unsafe_or_useless_configs_are_rejected() {
         (format!("{local} {sasl} -X sasl.mechanism=OAUTHBEARER"), None, "PLAIN or SCRAM"),
         (format!("--listen 0.0.0.0:0 {sasl}"), None, "reach the console unencrypted"),
         (format!("{local} {sasl} --public-url http://ops.invalid"), None, "console unencrypted"),
-        (format!("{local} {sasl} --registry http://registry.invalid"), None, "registry.invalid"),
+        (
+            format!("{local} {sasl} --registry http://registry.invalid -X {INHERIT}"),
+            None,
+            "registry.invalid",
+        ),
         (format!("{local} {sasl} --session-timeout 0s"), None, "at least 1s"),
         (format!("{local} {sasl}"), Some(TOKEN), "conflicts with KLOG_CONSOLE_TOKEN"),
     ] {
@@ -330,6 +349,9 @@ fn only_an_https_public_url_uses_a_cookie() {
     }
 
     let console = start(&["--public-url", "https://ops.invalid/kafka"]);
+    // A proxy sends this for /kafka, where a relative link would leave the prefix.
+    let (_, page) = console.exchange("GET", "/", "", "");
+    assert!(page.replace("&#x2f;", "/").contains(r#"action="/kafka/login""#), "{page}");
     let (_, response) = console.exchange("POST", "/kafka/login", "", &form);
     let cookie = response.lines().find_map(|line| line.strip_prefix("set-cookie: ")).unwrap();
     let (cookie, attributes) = cookie.split_once("; ").unwrap();

@@ -46,8 +46,9 @@ struct ConsoleArgs {
     read_only: bool,
     /// Let each person sign in as their Kafka user
     ///
-    /// The console uses their SASL name and password for the brokers and the schema registry, so
-    /// the cluster's ACLs apply. Off loopback, this needs --tls-cert or an HTTPS --public-url.
+    /// The console uses their SASL name and password for the brokers, so the cluster's ACLs apply.
+    /// A schema registry gets them only with -X basic.auth.credentials.source=SASL_INHERIT, or if it
+    /// is the local cluster's. Off loopback, this needs --tls-cert or an HTTPS --public-url.
     #[arg(long)]
     login: bool,
     /// Sign users out after this time [default: 8h]
@@ -119,6 +120,12 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     if args.login && token.is_some() {
         let failure = Failure::usage(format!("--login conflicts with {TOKEN_VARIABLE}"));
         return Err(failure.hint("unset the variable: passwords replace the token").into());
+    }
+    if args.login && registry.as_ref().is_some_and(|it| !it.takes_sasl_passwords()) {
+        out.info(
+            "all users share the console's access to the schema registry; to send it their Kafka \
+             passwords instead, pass -X basic.auth.credentials.source=SASL_INHERIT",
+        );
     }
     let config = ConsoleConfig {
         local,

@@ -3,7 +3,7 @@
 import { find, messageOf, request, setText, urlOf } from "./dom.js";
 
 const form = /** @type {HTMLFormElement} */ (find("#login"));
-const button = find("button", form);
+const button = /** @type {HTMLButtonElement} */ (find("button", form));
 
 /**
  * Makes the browser send `secret` with every later request to this origin. Unlike `fetch`, XMLHttpRequest can respond to a challenge.
@@ -42,12 +42,17 @@ form.addEventListener("submit", (event) => {
   if (!button.ariaBusy) signIn([...new FormData(form)].map(([name, value]) => [name, String(value)]));
 });
 
+button.disabled = false;
+
 setText("#login-note", sessionStorage.getItem("klog-signed-out") ?? "");
 sessionStorage.removeItem("klog-signed-out");
 
 const url = new URL(location.href);
 const token = url.searchParams.get("token");
-if (token !== null) {
+if (`${url.pathname}/` === new URL(urlOf("/")).pathname) {
+  // The browser sends the session only to paths below the root.
+  location.replace(urlOf(`/${url.search}`));
+} else if (token !== null) {
   url.searchParams.delete("token");
   history.replaceState(null, "", url);
   if (form.querySelector("[name=token]")) signIn([["token", token]]);

@@ -40,7 +40,8 @@ impl ConsoleConfig {
             return Err(LoginConfigError::PlainConsole);
         }
 
-        let mut urls = self.registry.iter().flat_map(|registry| registry.url().split(','));
+        let registry = self.registry.iter().filter(|registry| registry.takes_sasl_passwords());
+        let mut urls = registry.flat_map(|registry| registry.url().split(','));
         match urls.find(|url| url.starts_with("http:") && is_remote(url)) {
             Some(url) if security.tls => Err(LoginConfigError::PlainRegistry(url.to_owned())),
             Some(_) | None => Ok(()),

@@ -109,7 +109,7 @@ impl Gate {
     }
 
     /// Returns the form that asks for credentials, or the error for a script.
-    pub fn ask_for_credentials(&self, path: &str, headers: &HeaderMap) -> Response {
+    pub fn ask_for_credentials(&self, root: &str, headers: &HeaderMap) -> Response {
         let (form, title, message) = match &self.access {
             Access::Login(_) => (
                 "password",
@@ -125,7 +125,7 @@ impl Gate {
             ),
         };
         let error = PageError::new(StatusCode::UNAUTHORIZED, title, message);
-        render::rejection(path, headers, &error, Some(form))
+        render::rejection(root, headers, &error, Some(form))
     }
 
     /// Returns whether the request is for [`Gate::serve_endpoint`].
@@ -135,7 +135,7 @@ impl Gate {
     }
 
     /// Serves the requests of `assets/login.js` and `assets/session.js`.
-    pub async fn serve_endpoint(&self, request: Request) -> Response {
+    pub async fn serve_endpoint(&self, root: &str, request: Request) -> Response {
         let (parts, body) = request.into_parts();
         let headers = &parts.headers;
         let is_post = parts.method == Method::POST;
@@ -160,7 +160,7 @@ impl Gate {
                     let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"klog console\"")];
                     (StatusCode::UNAUTHORIZED, challenge).into_response()
                 }
-                None => self.ask_for_credentials(path, headers),
+                None => self.ask_for_credentials(root, headers),
             },
         }
     }

@@ -88,7 +88,9 @@ impl Sessions {
 
     fn console_for(&self, user: &str, password: String) -> Result<Console> {
         let mut config = self.template.clone();
-        if let Some(registry) = &self.template.registry {
+        if let Some(registry) =
+            self.template.registry.as_ref().filter(|it| it.takes_sasl_passwords())
+        {
             let own = registry.for_user(user, &password);
             config.registry =
                 Some(own.map_err(|_| PageError::internal("cannot load the registry's TLS files"))?);
