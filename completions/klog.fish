@@ -56,6 +56,8 @@ complete -c klog -n "__fish_klog_needs_command" -f -a "acl" -d 'Manage access co
 complete -c klog -n "__fish_klog_needs_command" -f -a "export" -d 'Print topics, users, ACLs, quotas and schemas as YAML'
 complete -c klog -n "__fish_klog_needs_command" -f -a "apply" -d 'Make a cluster match YAML files'
 complete -c klog -n "__fish_klog_needs_command" -f -a "mirror" -d 'Copy topics, configs and group offsets to another cluster'
+complete -c klog -n "__fish_klog_needs_command" -f -a "backup" -d 'Save records, groups, schemas and ACLs to a directory'
+complete -c klog -n "__fish_klog_needs_command" -f -a "restore" -d 'Write a backup to a cluster, as of any moment'
 complete -c klog -n "__fish_klog_needs_command" -f -a "bench" -d 'Benchmark throughput, latency and failover'
 complete -c klog -n "__fish_klog_needs_command" -f -a "log" -d 'Dump, verify and repair log segments offline'
 complete -c klog -n "__fish_klog_needs_command" -f -a "profile" -d 'Manage connection profiles (brokers and client properties)'
@@ -1957,6 +1959,62 @@ complete -c klog -n "__fish_klog_using_subcommand mirror" -l no-headers -d 'Omit
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand backup" -s t -l topic -d 'Only this topic (repeatable) [default: all]' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l exclude -d 'Leave out matching topics (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l groups -d 'Only the offsets of matching groups (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l without -d 'Leave out these kinds, separated by commas' -r -f -a "users\t''
+acls\t''
+quotas\t''
+group-configs\t''
+schemas\t''"
+complete -c klog -n "__fish_klog_using_subcommand backup" -l interval -d 'The interval of --follow [default: 1m]' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l timeout -d 'Wait for open transactions [default: 30s]' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l http -d 'Serve /metrics and /health while running' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand backup" -s r -l regex -d 'Treat topic names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand backup" -l follow -d 'Keep running, and save what is new at each interval'
+complete -c klog -n "__fish_klog_using_subcommand backup" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand backup" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand backup" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand backup" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l until -d 'Restore the state of this moment [default: the last run\'s]' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -s t -l topic -d 'Only this topic (repeatable) [default: all]' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l exclude -d 'Leave out matching topics (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l groups -d 'Only the offsets of matching groups (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l prefix -d 'Put this before each topic\'s name' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l with -d 'Also restore these kinds, separated by commas' -r -f -a "acls\t''
+quotas\t''
+group-configs\t''"
+complete -c klog -n "__fish_klog_using_subcommand restore" -l replicas -d 'Replication factor of new topics' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -s c -l config -d 'Override a config of all topics (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l progress-topic -d 'Store the progress in this topic' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -s r -l regex -d 'Treat topic names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l include-deleted -d 'Also restore topics and records that had been deleted'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l keep-schema-ids -d 'Restore no schemas, and change no schema ids'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l allow-loss -d 'Restore even if a topic would lose records'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l dry-run -d 'Verify the backup and list its topics, without a cluster'
+complete -c klog -n "__fish_klog_using_subcommand restore" -s y -l yes -d 'Do not ask before ACLs take access away'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand restore" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand restore" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand restore" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -2246,6 +2304,6 @@ function __klog_has_names
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
 complete -c klog -n __klog_has_names -l api -l backlog -l compression -l config -l dead-letter -l deserializer -l error -l group -l log-level -l name -l offset -l port -l profile -l progress-topic -l property -l sasl -l set -l share -l to -l topic -l unset -l with -l without -s X -s c -s g -s o -s s -s t -s z -x -a '$__klog_names'
-for link in klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-mirror klog-bench klog-log klog-profile klog-completions klog-links klog-man
+for link in klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-mirror klog-backup klog-restore klog-bench klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end

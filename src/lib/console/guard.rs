@@ -76,7 +76,7 @@ impl Guard {
             return redirect;
         }
         let path = request.uri().path().to_owned();
-        let root = root_of(&path, self.public_url.as_ref());
+        let root = root_of(&path, self.public_url.as_ref().map(|url| url.prefix.as_str()));
         if let Err(error) = self.check_source(&request) {
             return render::rejection(&root, request.headers(), &error, None);
         }

@@ -70,7 +70,8 @@ pub fn page(request: &PageRequest, template: &str, context: Value) -> Result<Res
 pub fn html(request: &PageRequest, template: &str, mut context: Value) -> Result<String> {
     let config = &request.console.config;
     context["params"] = request.params_json();
-    context["root"] = json!(root_of(&request.path, config.public_url.as_ref()));
+    context["root"] =
+        json!(root_of(&request.path, config.public_url.as_ref().map(|url| url.prefix.as_str())));
     context["console"] = json!({
         "list_query": request.query(LIST_PARAMS),
         "template": template,

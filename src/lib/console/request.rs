@@ -9,8 +9,8 @@ use axum::http::{HeaderMap, Method};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
+use super::Console;
 use super::error::{PageError, Result};
-use super::{Console, PublicUrl};
 use crate::records::command_line::CommandLine;
 use crate::types::TopicName;
 
@@ -124,9 +124,9 @@ impl PageRequest {
 ///
 /// Without a public URL it is relative, and works under any path prefix. That needs the slash after
 /// the prefix, and a proxy that removes the prefix hides whether the browser has it.
-pub fn root_of(path: &str, public_url: Option<&PublicUrl>) -> String {
-    if let Some(url) = public_url {
-        return format!("{}/", url.prefix);
+pub fn root_of(path: &str, public_prefix: Option<&str>) -> String {
+    if let Some(prefix) = public_prefix {
+        return format!("{prefix}/");
     }
     match path.matches('/').count() {
         0 | 1 => "./".to_owned(),

@@ -7,6 +7,7 @@ use nix::unistd::Pid;
 
 use super::Scene;
 use crate::support::mirror_process::MirrorProcess;
+use crate::support::proxy::ProxiedNode;
 
 const FIRST: &str = "dir/t-0/00000000000000000000.log";
 
@@ -108,4 +109,24 @@ fn following_locks_the_directory_and_ends_with_a_last_run() {
     kill(Pid::from_raw(job.child.id().cast_signed()), Signal::SIGTERM).unwrap();
     assert!(job.child.wait().unwrap().success());
     assert_eq!(scene.words("b restore dir; b consume t -e; b consume later -e"), "1 2");
+}
+
+#[test]
+fn following_reports_an_outage_and_goes_on() {
+    let scene = Scene::new();
+    let source = ProxiedNode::start();
+    let klog = format!("klog -b {}", source.address);
+    let script =
+        format!("exec {klog} backup dir --follow --interval 50ms -X default.api.timeout.ms=2000");
+    let mut job = MirrorProcess::spawn(&mut scene.command(&script));
+    scene.wait_for(&format!("echo 1 | {klog} produce t; klog restore dir --dry-run"));
+
+    source.set_disconnected(true);
+    job.expect_stderr("cannot read: ");
+    source.set_disconnected(false);
+    job.expect_stderr("reading again");
+    scene.ok(&format!("echo 2 | {klog} produce later"));
+    scene.wait_for("klog restore dir --dry-run -t later --json | grep '\"records\":1'");
+    job.child.kill().unwrap();
+    job.child.wait().unwrap();
 }

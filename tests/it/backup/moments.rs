@@ -104,3 +104,19 @@ fn an_open_transaction_fails_the_run_and_its_records_follow() {
     assert_eq!(scene.words("b restore dir; b consume t -e"), "1");
     assert_eq!(scene.words("a backup dir; b restore dir; b consume t -e"), "1 2");
 }
+
+#[test]
+fn a_topic_that_has_lost_saved_records_is_saved_again() {
+    let scene = Scene::new();
+    let restart = |meanwhile| {
+        format!("a cluster down; {meanwhile}; a cluster up -d -n 1 --port auto --data data")
+    };
+    scene.ok(&format!("{}; seq 2 | a produce t", restart("a cluster rm -y")));
+    scene.ok(&format!("{}; seq 3 5 | a produce t; a backup dir", restart("cp -a data old")));
+    let moment = scene.now();
+    scene.ok(&format!("{}; echo new | a produce t", restart("rm -r data; mv old data")));
+    scene.run("a backup dir").assert_failure(1, &["t-0 was saved up to offset 5"]);
+    assert_eq!(scene.words("b restore dir; b consume t -e"), "1 2 new");
+    scene.ok(&format!("b restore dir --until {moment} --prefix old."));
+    assert_eq!(scene.words("b consume old.t -e"), "1 2 3 4 5");
+}

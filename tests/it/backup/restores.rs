@@ -1,6 +1,14 @@
 //! What a restore does to its target.
 
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, mpsc};
+
+use klog::client::ApiKey;
+
 use super::Scene;
+use crate::support::proxy::ProxiedNode;
+use crate::support::sandbox::CommandOutput;
+use crate::support::{TEST_TIMEOUT, until};
 
 #[test]
 fn a_topic_with_other_records_is_never_written() {
@@ -77,4 +85,70 @@ fn access_is_restored_only_on_request() {
     assert!(!scene.ok("b export").contains("alice"));
     scene.ok("b restore dir --with acls,quotas");
     assert_eq!(scene.ok("b export --without users"), scene.ok("a export --without users"));
+}
+
+#[test]
+fn a_delayed_request_of_an_earlier_run_is_fenced() {
+    let scene = Scene::new();
+    let target = ProxiedNode::start();
+    let restore = format!("klog -b {} restore dir", target.address);
+    scene.ok("echo delayed | a produce t -z none; a backup dir");
+
+    // The first records of the backup wait in the network until a second run has ended.
+    let (arrived, has_arrived) = mpsc::channel();
+    let (release, is_released) = mpsc::channel();
+    let channels = Arc::new(Mutex::new(Some((arrived, is_released))));
+    // The progress takes a few requests before them.
+    for _ in 0..20 {
+        let channels = Arc::clone(&channels);
+        target.before(ApiKey::Produce, move |request, _| {
+            let has_record = request.windows(7).any(|bytes| bytes == b"delayed");
+            let taken = channels.lock().unwrap().take_if(|_| has_record);
+            if let Some((arrived, is_released)) = taken {
+                arrived.send(()).unwrap();
+                is_released.recv_timeout(TEST_TIMEOUT).unwrap();
+            }
+        });
+    }
+    let mut first = scene.command(&restore).stderr(Stdio::piped()).spawn().unwrap();
+    has_arrived.recv_timeout(TEST_TIMEOUT).unwrap();
+    scene.ok(&restore);
+    release.send(()).unwrap();
+    until("the first run ends", TEST_TIMEOUT, || first.try_wait().unwrap());
+    CommandOutput::from_output(&first.wait_with_output().unwrap())
+        .assert_failure(1, &["has taken over"]);
+    let records =
+        scene.words(&format!("klog -b {} consume t -e --isolation uncommitted", target.address));
+    assert_eq!(records, "delayed");
+}
+
+#[test]
+fn records_from_before_a_stricter_config_are_restored() {
+    let scene = Scene::new();
+    scene.ok("a topic create t -c message.timestamp.after.max.ms=9223372036854775807
+         echo future | a produce t --timestamp 2100-01-01; echo k:v | a produce t -K:
+         a topic config set t message.timestamp.after.max.ms=1h cleanup.policy=compact -y
+         a backup dir");
+    assert_eq!(scene.words("b restore dir; b consume t -e"), "future v");
+}
+
+#[test]
+fn a_later_restore_applies_changed_configs() {
+    let scene = Scene::new();
+    scene.ok("a topic create t -c segment.ms=2d; echo k:v | a produce t -K:; a backup dir; b restore dir");
+    scene.ok("a topic config unset t segment.ms -y; a topic config set t retention.ms=30d");
+    scene.ok("a backup dir; b restore dir");
+    assert_eq!(scene.ok("b export"), scene.ok("a export"));
+    assert!(scene.ok("b restore dir -c retention.ms=-1; b export").contains("retention.ms: -1"));
+}
+
+#[test]
+fn a_topic_that_an_acl_hides_fails_the_backup() {
+    let scene = Scene::with("sasl: SCRAM-SHA-512\nacls: [{user: bk, allow: all, topic: '*'}]");
+    scene.ok("echo 1 | a produce t; echo pw | a user create bk --password-stdin");
+    let backup = "a backup dir -X sasl.username=bk -X sasl.password=pw --without users,acls,quotas,group-configs";
+    scene.ok(&format!("{backup}; a acl add all --deny --user bk --topic t"));
+    scene.run(backup).assert_failure(1, &["cannot save topic 't'"]);
+    scene.ok(&format!("{backup} --exclude t"));
+    assert_eq!(scene.words("b restore dir; b consume t -e"), "1");
 }

@@ -41,15 +41,18 @@ fn ids_stay_with_or_without_a_known_registry() {
 #[test]
 fn records_get_the_ids_of_a_registry_that_uses_theirs() {
     let scene = filled();
-    // This key starts like schema id 2.
-    scene.ok("echo 33554432:x | a produce binary -K: --key-schema int64; a backup dir");
+    // This number looks like a record of schema 3.
+    scene.ok(
+        "echo 50496002:50496002 | a produce binary -K: --key-schema int64 --value-schema int64",
+    );
+    scene.ok("a backup dir");
     scene.ok(&format!("{REGISTER}for name in p q r s; do register b $name $name; done"));
     let unnamed = format!("klog -b {} restore dir", scene.b.brokers());
     scene.run(&unnamed).assert_failure(1, &["is another schema", "--registry"]);
 
     scene.ok("b restore dir -t t -t binary; b restore dir -t t");
     assert_eq!(scene.words("b consume t -e -s avro"), DECODED);
-    assert_eq!(scene.words("b consume binary -e -s key=int64 -f %k"), "33554432");
+    assert_eq!(scene.words("b consume binary -e -s int64 -f %k:%s"), "50496002:50496002");
     let subjects = scene.ok("b schema list");
     assert!(subjects.contains("t-value") && !subjects.contains("unused"), "{subjects}");
 }
@@ -60,4 +63,35 @@ fn a_schema_that_was_deleted_permanently_still_decodes_old_records() {
     scene.ok("a backup dir; a schema delete t-value -y; a schema delete t-value --permanent -y");
     scene.ok(&format!("{REGISTER}register a t-value other; a backup dir; b restore dir"));
     assert_eq!(scene.words("b consume t -e -s avro"), DECODED);
+}
+
+#[test]
+fn a_restore_beside_the_original_leaves_its_latest_schema() {
+    let scene = filled();
+    scene.ok(&format!(
+        "{REGISTER}register a t-value x y bad; a backup dir; a schema delete t-value:3 -y"
+    ));
+    let latest = "a schema get t-value";
+    for (prefix, change) in [
+        ("soft.", "true"),
+        ("hard.", "a schema delete t-value:3 --permanent -y"),
+        (
+            "other.",
+            "a schema delete t-value -y; a schema delete t-value --permanent -y; register a t-value other",
+        ),
+    ] {
+        scene.ok(&format!("{REGISTER}{change}"));
+        let before = scene.ok(latest);
+        scene.ok(&format!("a restore dir -t t --prefix {prefix}"));
+        assert_eq!(scene.ok(latest), before, "{prefix}");
+        assert_eq!(scene.words(&format!("a consume {prefix}t -e -s avro")), DECODED);
+    }
+}
+
+#[test]
+fn an_incompatible_subject_of_the_same_name_is_left_alone() {
+    let scene = filled();
+    scene.ok(r#"a backup dir; b schema register t-value - --type avro <<< '"string"'"#);
+    assert_eq!(scene.words("b restore dir; b restore dir; b consume t -e -s avro"), DECODED);
+    assert_eq!(scene.words("b schema get t-value"), r#""string""#);
 }

@@ -36,6 +36,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/admin/lag.rs", &["mirror"]),
     ("tools/admin/listeners.rs", &["serve"]),
     ("tools/admin/reset.rs", &["group reset"]),
+    ("tools/copy/backup/", &["backup", "restore"]),
     ("tools/copy/mirror/", &["mirror"]),
     ("tools/copy/redrive/", &["topic redrive"]),
     ("tools/copy/", &["topic copy", "mirror"]),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use klog::client::{Cluster, TopicInfo, Topics};
 use klog::internal::tools::copy::backup::{Backup, BackupParams};
-use klog::internal::tools::{CancellationToken, Ready, Reporter as _, Side, ToolError};
+use klog::internal::tools::{CancellationToken, Reporter as _, Side, ToolError};
 use regex::Regex;
 use serde::Serialize;
 use serde_json::Value;
@@ -111,7 +111,7 @@ struct OutcomeJson {
 struct Runner<'a> {
     args: &'a BackupArgs,
     session: &'a Session,
-    selection: TopicSelection,
+    selection: &'a TopicSelection,
     backup: Backup<'a>,
     /// The sums of all runs, and what the cluster had lost.
     outcome: Outcome,
@@ -151,6 +151,7 @@ fn run(args: BackupArgs, ctx: &Context) -> anyhow::Result<()> {
     let registry =
         if saves_schemas { registry::find(ctx, args.registry.registry.as_deref())? } else { None };
     let params = BackupParams {
+        is_selected: &|name| selection.has(name),
         groups: patterns(&args.selection.groups)?,
         saves_schemas,
         registry: registry.as_ref(),
@@ -162,7 +163,7 @@ fn run(args: BackupArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut runner = Runner {
         args: &args,
         session: &session,
-        selection,
+        selection: &selection,
         backup,
         outcome: Outcome::default(),
         failures: Vec::new(),
@@ -185,7 +186,7 @@ impl Runner<'_> {
     fn follow(&mut self, shutdown: &CancellationToken) -> anyhow::Result<()> {
         let out = self.session.out;
         let interval = self.args.interval.unwrap_or(INTERVAL);
-        loop {
+        while !shutdown.is_cancelled() {
             let mut due = Instant::now() + interval;
             let reported =
                 Vec::from_iter(self.failures.iter().map(|failure| failure.message.clone()));
@@ -206,7 +207,7 @@ impl Runner<'_> {
                 }
             }
             if shutdown.is_cancelled() {
-                return Ok(());
+                break;
             }
             let failures =
                 self.failures.iter().filter(|failure| !reported.contains(&failure.message));
@@ -214,15 +215,14 @@ impl Runner<'_> {
                 out.warn(&failure.message);
             }
 
-            while let Some(left) = due.checked_duration_since(Instant::now()) {
-                // What was written before the signal belongs to the backup.
-                if shutdown.wait_for(None, u64::try_from(left.as_millis() + 1).ok())?
-                    == Ready::Cancelled
-                {
-                    return self.run_once(None);
-                }
+            while let Some(left) = due.checked_duration_since(Instant::now())
+                && !shutdown.is_cancelled()
+            {
+                shutdown.wait_for(None, u64::try_from(left.as_millis() + 1).ok())?;
             }
         }
+        // What was written before the signal belongs to the backup.
+        self.run_once(None)
     }
 
     fn run_once(&mut self, cancellation: Option<&CancellationToken>) -> anyhow::Result<()> {
@@ -280,7 +280,11 @@ impl Runner<'_> {
             let is_own = topic.internal || name.starts_with("__") || name == "_schemas";
             self.selection.has(name) && (!is_own || !exact_names.is_empty())
         };
-        Ok(cluster.topics.values().filter(is_selected).cloned().collect())
+        let topics = Vec::from_iter(cluster.topics.values().filter(is_selected).cloned());
+        if topics.is_empty() && !patterns.is_empty() && !self.args.follow {
+            failures.push(Failure::failed(Code::UnknownTopic, "no topic matches"));
+        }
+        Ok(topics)
     }
 }
 

@@ -144,7 +144,7 @@ pub fn command() -> Subcommand {
             ("klog restore ./nightly -t orders --until -2h --prefix old.", "Restore a topic beside the original, as it was two hours ago"),
         ])
         .acls(&[
-            (Resource::Topic, "create read write alter-configs"),
+            (Resource::Topic, "create read write alter alter-configs"),
             (Resource::Group, "read"),
             (Resource::Txn, "write"),
         ])

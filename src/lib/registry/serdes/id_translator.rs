@@ -1,7 +1,7 @@
 //! Gives records the ids under which another registry already has their schemas.
 
 use super::prefix::{self, Tagged};
-use super::translator::{decodes, is_of_other_part};
+use super::translator::{decodes, is_lookalike};
 use super::{Decoding, Deserializer, RecordPart, SchemaId};
 use crate::registry::archive::NewIds;
 use crate::registry::{RegistryClient, RegistryError};
@@ -44,7 +44,7 @@ impl<'a> IdTranslator<'a> {
         // Binary data can start like the id of any schema, and must not be changed.
         let is_certain = header.is_some() || new.subjects.contains(&self.subject);
         let is_id = is_certain
-            || (!is_of_other_part(self.part, &new.subjects)
+            || (!is_lookalike(self.part, &new.subjects, bytes)
                 && decodes(&mut self.deserializer, self.topic, &translated)?);
         Ok(is_id.then_some(translated))
     }

@@ -96,7 +96,7 @@ impl SchemaTranslator {
         // Binary data can start like the id of any schema, and must not be changed.
         let is_certain = header.is_some() || schema.in_topic_subject.is_some();
         if !is_certain
-            && (is_of_other_part(self.part, &schema.subjects)
+            && (is_lookalike(self.part, &schema.subjects, bytes)
                 || !decodes(&mut self.deserializer, &self.from, bytes)?)
         {
             return Ok(None);
@@ -164,13 +164,19 @@ impl SchemaTranslator {
     }
 }
 
-/// Returns whether only the keys have these subjects and `part` is the value, or the reverse.
-pub(super) fn is_of_other_part(part: RecordPart, subjects: &[String]) -> bool {
-    let other_part = match part {
-        RecordPart::Key => "-value",
-        RecordPart::Value => "-key",
+/// Returns whether `bytes` only look as if they had the id of these subjects, none of which is their
+/// topic's. The keys of one topic do not have the schema of values, and eight bytes are more likely
+/// a 64-bit number than a tiny record from another topic.
+pub(super) fn is_lookalike(part: RecordPart, subjects: &[String], bytes: &[u8]) -> bool {
+    let (own_part, other_part) = match part {
+        RecordPart::Key => ("-key", "-value"),
+        RecordPart::Value => ("-value", "-key"),
     };
-    !subjects.is_empty() && subjects.iter().all(|subject| subject.ends_with(other_part))
+    let is_foreign = |subject: &String| {
+        subject.ends_with(other_part)
+            || (bytes.len() == size_of::<i64>() && subject.ends_with(own_part))
+    };
+    !subjects.is_empty() && subjects.iter().all(is_foreign)
 }
 
 pub(super) fn decodes(

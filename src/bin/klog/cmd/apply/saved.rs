@@ -87,7 +87,8 @@ pub fn failures(plan: &Plan<'_>) -> Vec<Failure> {
 pub fn missing_users(exports: &Exports, session: Option<&Session>) -> Vec<String> {
     let saved = declared(exports, &[Kind::Users]).ok().and_then(|declared| declared.users);
     let mut saved = saved.unwrap_or_default();
-    if let Some(session) = session.filter(|_| !saved.is_empty())
+    if let Some(session) = session
+        && !saved.is_empty()
         && let Ok(everything) = Selection::new(&[])
     {
         for user in users::export(session, &everything).unwrap_or_default() {

@@ -12,9 +12,11 @@ mod restore;
 mod save;
 mod schemas;
 mod segment;
+mod selected;
 mod verify;
 
-pub use moment::{Moment, MomentParams, MomentTopic};
+pub use moment::{Moment, MomentParams};
 pub use restore::{Restore, RestoreParams, RestoreSummary};
 pub use save::{Backup, BackupParams, RunSummary};
+pub use selected::MomentTopic;
 pub use verify::Depth;

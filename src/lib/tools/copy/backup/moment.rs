@@ -7,15 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::directory::Directory;
-use super::format::{Run, SavedConfigs, SavedFile, SavedGroups, State, TopicKey};
-use super::verify::{Contents, Depth};
-use crate::client::ConsumerRecord;
+use super::format::{Run, SavedGroups, State, TopicKey};
+use super::selected::{MomentFile, MomentPartition, MomentTopic};
+use super::verify::Depth;
 use crate::records::text::{count_of, list_of};
 use crate::records::time::format_time;
 use crate::registry::archive::Archive;
 use crate::registry::serdes::RecordPart;
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
-use crate::types::TopicName;
 
 /// What to select from a backup.
 pub struct MomentParams<'a> {
@@ -43,32 +42,6 @@ pub struct Moment {
     pub(super) schemas: Archive,
     /// The subjects of the topics that are not selected.
     pub(super) other_subjects: BTreeSet<String>,
-}
-
-/// A topic of a [`Moment`].
-pub struct MomentTopic {
-    pub(super) key: TopicKey,
-    pub(super) replicas: i16,
-    pub(super) configs: SavedConfigs,
-    pub(super) groups: SavedGroups,
-    pub(super) partitions: Vec<MomentPartition>,
-    /// The time up to which all partitions are saved, if a later run has left one out.
-    behind_since_ms: Option<i64>,
-}
-
-#[derive(Default)]
-pub(super) struct MomentPartition {
-    /// The cluster had deleted the records before this offset.
-    pub start: i64,
-    pub files: Vec<MomentFile>,
-    /// `None` until the files are verified.
-    pub contents: Option<Contents>,
-}
-
-pub(super) struct MomentFile {
-    pub saved: SavedFile,
-    /// Set if records with later timestamps are left out.
-    pub until_ms: Option<i64>,
 }
 
 /// The runs of a backup, divided at a moment.
@@ -183,6 +156,15 @@ impl Moment {
             if history.before.topics.contains_key(key) {
                 return Ok(Some(topic));
             }
+            // After a truncation, the new generation repeats old records. The moment is before it.
+            let id = &history.after.topics[key].id;
+            if generations
+                .iter()
+                .filter_map(|key| history.before.topics.get(key))
+                .any(|it| it.id == *id)
+            {
+                continue;
+            }
             topic.verify(&self.directory.path, Depth::Records, &self.schemas)?;
             if topic.records_count() > 0 {
                 return Ok(Some(topic));
@@ -200,11 +182,13 @@ impl Moment {
         reporter: &dyn Reporter,
     ) {
         let name = topic.name();
-        if let Some(ms) = topic.behind_since_ms.filter(|ms| *ms < self.time_ms) {
-            reporter.warn(&format!(
+        match topic.behind_since_ms.filter(|ms| *ms < self.time_ms) {
+            Some(0) => reporter.warn(&format!("no run has saved topic '{name}' completely")),
+            Some(ms) => reporter.warn(&format!(
                 "topic '{name}' is saved completely only up to {}",
                 format_time(ms)
-            ));
+            )),
+            None => {}
         }
         let earlier = generations.iter().rfind(|key| **key < topic.key);
         let earlier = earlier.and_then(|key| history.before.topics.get(key));
@@ -234,40 +218,13 @@ impl Moment {
         let topics = Vec::from_iter(self.topics.iter().filter(|topic| count(topic) > 0));
         if !topics.is_empty() {
             reporter.warn(&format!(
-                "leaving out {} that retention or a trim had deleted by {} in {}; to restore them, \
-                 pass --include-deleted or an earlier --until",
+                "leaving out {} that retention or a trim had deleted by {} in {}; to get them, \
+                 restore with --include-deleted or an earlier --until, and a new --prefix",
                 count_of(topics.iter().copied().map(count).sum(), "record"),
                 format_time(self.time_ms),
                 list_of(topics.iter().map(|topic| topic.name()))
             ));
         }
-    }
-}
-
-impl MomentTopic {
-    /// Returns the name in the source.
-    pub fn name(&self) -> &TopicName {
-        &self.key.name
-    }
-
-    /// Returns the number of partitions.
-    pub fn partitions_count(&self) -> usize {
-        self.partitions.len()
-    }
-
-    /// Returns the groups that have offsets in it.
-    pub fn groups(&self) -> impl Iterator<Item = &str> {
-        self.groups.keys().map(String::as_str)
-    }
-}
-
-impl MomentFile {
-    pub fn has_timestamp(&self, ms: i64) -> bool {
-        self.until_ms.is_none_or(|until_ms| ms <= until_ms)
-    }
-
-    pub fn has(&self, record: &ConsumerRecord<'_>) -> bool {
-        self.has_timestamp(record.timestamp.map_or(-1, |time| time.0))
     }
 }
 
@@ -314,7 +271,9 @@ impl History {
         let saved = before.or(after).expect("the key is from one of them");
         let mut partitions = Vec::new();
         partitions.resize_with(saved.partitions.len(), MomentPartition::default);
-        if let Some(before) = before.filter(|_| !includes_deleted) {
+        if let Some(before) = before
+            && !includes_deleted
+        {
             for (partition, saved) in partitions.iter_mut().zip(&before.partitions) {
                 partition.start = saved.log_start;
             }
@@ -336,7 +295,7 @@ impl History {
             key: key.clone(),
             replicas: saved.replicas,
             configs: configs.cloned().unwrap_or_default(),
-            behind_since_ms: behind.min().filter(|_| !saved.is_deleted && !is_cut),
+            behind_since_ms: if saved.is_deleted || is_cut { None } else { behind.min() },
             groups: self.groups_of(key),
             partitions,
         }

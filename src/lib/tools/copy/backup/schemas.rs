@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::client::{DeliveryReport, Isolation, NewRecord};
 use crate::records::error::Context as _;
-use crate::registry::archive::{Archive, NewIds};
+use crate::registry::archive::{Archive, Destination, NewIds};
 use crate::registry::{RegistryClient, RegistryError};
 use crate::tools::admin::state_topics::SCHEMAS_TOPIC;
 use crate::tools::read::blocking::read_records;
@@ -41,19 +41,18 @@ pub(super) fn fetch(
 pub(super) fn restore(
     saved: &Archive,
     (to, registry): (Endpoint<'_>, Option<&RegistryClient>),
-    was_interrupted: bool,
+    destination: &Destination<'_>,
     reporter: &dyn Reporter,
 ) -> Result<NewIds, ToolError> {
-    let existing = fetch(to, registry, reporter)?;
     if let Some(registry) = registry {
-        return saved.restore(registry, &existing, was_interrupted).map_err(registry_error);
+        return saved.restore(registry, destination).map_err(registry_error);
     }
-    if let Some(conflict) = saved.conflict(&existing) {
+    if let Some(conflict) = saved.conflict(destination.existing) {
         let message = format!("{conflict} is another schema in this cluster's {SCHEMAS_TOPIC}");
         return Err(ToolError::new(ToolErrorKind::SchemaConflict, message)
             .hint("name its registry with --registry URL, so that the records get its ids"));
     }
-    let records = saved.missing_records(&existing);
+    let records = saved.missing_records(destination);
     if !records.is_empty() {
         write(to, &records, reporter).context(&format!("cannot write to {SCHEMAS_TOPIC}"))?;
     }

@@ -3,19 +3,19 @@
 //! A restore writes the records of a partition at consecutive offsets. So the number of records
 //! before a source offset translates it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::num::NonZero;
-use std::ops::{ControlFlow, RangeInclusive};
 use std::path::Path;
 
 use super::format::{FileKind, offset};
-use super::moment::{MomentFile, MomentPartition, MomentTopic};
 use super::segment::SegmentReader;
+use super::selected::{Contents, MomentFile, MomentTopic};
 use crate::client::{ConsumerRecord, Header, StoredBatch};
 use crate::os::map_in_threads;
 use crate::registry::archive::Archive;
 use crate::registry::serdes::RecordPart;
 use crate::tools::ToolError;
+use crate::tools::admin::topic_config::CLEANUP_POLICY;
 use crate::tools::write::target::{id_header, schema_id};
 
 /// How closely a verification looks. Both compare every checksum.
@@ -25,23 +25,6 @@ pub enum Depth {
     Batches,
     /// It decompresses each batch.
     Records,
-}
-
-/// The selected records of a partition or of one file.
-#[derive(Default)]
-pub(super) struct Contents {
-    pub records_count: u64,
-    /// The number of records in each file.
-    pub counts: Vec<u64>,
-    /// The number of records before each offset that a group has committed.
-    pub counts_before: BTreeMap<i64, u64>,
-    /// The number of saved records before the start.
-    pub deleted_count: u64,
-    pub bytes_len: u64,
-    pub batch_bytes_max: usize,
-    times_ms: Option<RangeInclusive<i64>>,
-    /// The saved schemas that the records name. Only [`Depth::Records`] finds all.
-    pub schema_ids: BTreeSet<i32>,
 }
 
 /// The verification of one file.
@@ -56,25 +39,6 @@ struct FileCheck<'a> {
 }
 
 impl MomentTopic {
-    /// Returns the number of records, once they are verified.
-    pub fn records_count(&self) -> u64 {
-        self.contents().map(|contents| contents.records_count).sum()
-    }
-
-    /// Returns the size of their batches.
-    pub fn bytes_len(&self) -> u64 {
-        self.contents().map(|contents| contents.bytes_len).sum()
-    }
-
-    /// Returns their oldest and newest timestamp.
-    pub fn times_ms(&self) -> Option<RangeInclusive<i64>> {
-        self.contents().filter_map(|contents| contents.times_ms.clone()).reduce(hull)
-    }
-
-    pub(super) fn contents(&self) -> impl Iterator<Item = &Contents> {
-        self.partitions.iter().filter_map(|partition| partition.contents.as_ref())
-    }
-
     /// Verifies the partitions that have no contents yet.
     pub(super) fn verify(
         &mut self,
@@ -82,6 +46,10 @@ impl MomentTopic {
         depth: Depth,
         schemas: &Archive,
     ) -> Result<(), ToolError> {
+        // A compacted topic rejects a record without a key.
+        let is_compacted =
+            self.configs.get(CLEANUP_POLICY).is_some_and(|it| it.contains("compact"));
+        let depth = if is_compacted { Depth::Records } else { depth };
         let mut marks = vec![Vec::new(); self.partitions.len()];
         for (partition, (offset, _)) in self.groups.values().flat_map(|group| &group.offsets) {
             if let Some(marks) = marks.get_mut(*partition as usize) {
@@ -97,7 +65,8 @@ impl MomentTopic {
         for (index, partition) in
             self.partitions.iter().enumerate().filter(|(_, it)| it.contents.is_none())
         {
-            let (start, marks) = (partition.start, marks[index].as_slice());
+            let start = partition.start;
+            let marks = marks[index].as_slice();
             checks.extend(partition.files.iter().map(|file| FileCheck {
                 index,
                 file,
@@ -122,54 +91,13 @@ impl MomentTopic {
     }
 }
 
-/// Receives a record, and the index of its file.
-type NumberedVisitor<'a> = dyn FnMut(usize, &ConsumerRecord<'_>) -> ControlFlow<()> + 'a;
-
-impl MomentPartition {
-    pub fn records_count(&self) -> u64 {
-        self.contents.as_ref().map_or(0, |contents| contents.records_count)
-    }
-
-    /// Visits the verified records after the first `skipped_count`, until `visit` returns `Break`.
-    pub fn for_each_from(
-        &self,
-        root: &Path,
-        mut skipped_count: u64,
-        visit: &mut NumberedVisitor<'_>,
-    ) -> Result<(), ToolError> {
-        let counts = self.contents.iter().flat_map(|contents| &contents.counts);
-        for (index, (file, count)) in self.files.iter().zip(counts).enumerate() {
-            if skipped_count >= *count {
-                skipped_count -= count;
-                continue;
-            }
-            let mut reader = SegmentReader::new(root, &file.saved, offset(self.start));
-            while let Some(fetched) = reader.next()? {
-                let flow = fetched.for_each(|record| {
-                    if !file.has(record) {
-                        return ControlFlow::Continue(());
-                    }
-                    let Some(left) = skipped_count.checked_sub(1) else {
-                        return visit(index, record);
-                    };
-                    skipped_count = left;
-                    ControlFlow::Continue(())
-                })?;
-                if flow.is_break() {
-                    return Ok(());
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
 impl FileCheck<'_> {
     fn run(&self, root: &Path) -> Result<Contents, ToolError> {
         let saved = &self.file.saved;
         let mut contents = Contents::default();
         if saved.kind == FileKind::Records
             && saved.end <= self.start
+            && saved.start <= saved.base
             && self.depth == Depth::Batches
         {
             contents.deleted_count = saved.records_count;
@@ -235,6 +163,7 @@ impl FileCheck<'_> {
             return;
         }
         contents.records_count += 1;
+        contents.has_null_key |= record.key.is_none();
         contents.add_time(record.timestamp.map_or(-1, |time| time.0));
         if self.known_ids.is_empty() {
             return;
@@ -245,32 +174,4 @@ impl FileCheck<'_> {
             contents.schema_ids.extend(id.filter(|id| self.known_ids.contains(id)));
         }
     }
-}
-
-impl Contents {
-    /// Adds the next file of a partition.
-    fn append(&mut self, file: Contents) {
-        self.records_count += file.records_count;
-        self.counts.push(file.records_count);
-        for (mark, count) in file.counts_before {
-            *self.counts_before.entry(mark).or_default() += count;
-        }
-        self.deleted_count += file.deleted_count;
-        self.bytes_len += file.bytes_len;
-        self.batch_bytes_max = self.batch_bytes_max.max(file.batch_bytes_max);
-        self.times_ms = self.times_ms.take().into_iter().chain(file.times_ms).reduce(hull);
-        self.schema_ids.extend(file.schema_ids);
-    }
-
-    /// Ignores the timestamp of a record that has none.
-    fn add_time(&mut self, ms: i64) {
-        if ms >= 0 {
-            self.times_ms =
-                Some(self.times_ms.take().map_or(ms..=ms, |times| hull(times, ms..=ms)));
-        }
-    }
-}
-
-fn hull(one: RangeInclusive<i64>, other: RangeInclusive<i64>) -> RangeInclusive<i64> {
-    *one.start().min(other.start())..=*one.end().max(other.end())
 }

@@ -8,6 +8,7 @@ use super::{PartitionTarget, Progress, Restore, WRITING_KEY};
 use crate::client::{Cluster, TopicInfo, Topics};
 use crate::records::text::list_of;
 use crate::records::time::format_time;
+use crate::tools::admin::topic_config::Configs;
 use crate::tools::copy::backup::format::TopicKey;
 use crate::tools::copy::backup::verify::Depth;
 use crate::tools::copy::partitions_of;
@@ -28,6 +29,8 @@ pub(super) struct Claim {
     starts: Vec<i64>,
     /// The end offset of each partition before its first record.
     bases: Vec<i64>,
+    /// The saved overrides and the user's, as the topic last got them.
+    pub configs: Configs,
 }
 
 /// A topic of the target before a run.
@@ -58,8 +61,11 @@ impl Restore<'_> {
             let is_empty = |tp| logs.of(&tp).is_some_and(|(start, end)| start == end);
             let is_empty = partitions_of(&topic).into_iter().all(is_empty);
             // Its records have expired or were trimmed, and the user asks for them again.
-            let is_emptied = is_empty && !entries.contains_key(WRITING_KEY);
-            match claim.filter(|_| !is_emptied).map(|claim| self.check_claim(index, claim)) {
+            let is_emptied = is_empty
+                && !entries.contains_key(WRITING_KEY)
+                && self.moment.topics[index].records_count() > 0;
+            match claim.map(|claim| self.check_claim(index, claim)) {
+                Some(_) if is_emptied => states.push(Existing::Empty(topic)),
                 Some(Ok(claim)) => states.push(Existing::Claimed(topic, claim)),
                 Some(Err(_)) | None if is_empty => states.push(Existing::Empty(topic)),
                 Some(Err(error)) => return Err(error),
@@ -122,10 +128,11 @@ impl Restore<'_> {
                 includes_deleted: self.moment.includes_deleted,
                 starts,
                 bases: ends,
+                configs: self.wanted_configs(saved),
             };
         };
         claim.bases.resize(claim.bases.len().max(ends.len()), 0);
-        Claim { starts, ..claim }
+        Claim { starts, configs: self.wanted_configs(saved), ..claim }
     }
 
     /// Commits the claims, and returns each partition with its stored progress.

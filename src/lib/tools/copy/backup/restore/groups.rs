@@ -33,8 +33,8 @@ impl Restore<'_> {
         let requests = updates.iter().map(|(group, update)| self.update_group(group, update));
         for ((group, update), result) in updates.iter().zip(self.to.wait(concurrently(requests))) {
             match result.map_err(|error| error.context(format!("cannot restore group '{group}'"))) {
-                Ok(()) => {
-                    summary.groups += 1;
+                Ok(has_moved) => {
+                    summary.groups += usize::from(has_moved);
                     for (key, value) in &update.entries {
                         progress.job.put(key, Some(value))?;
                     }
@@ -99,7 +99,8 @@ impl Restore<'_> {
         updates
     }
 
-    async fn update_group(&self, group: &str, update: &GroupUpdate) -> Result<(), ToolError> {
+    /// Returns whether it has committed anything.
+    async fn update_group(&self, group: &str, update: &GroupUpdate) -> Result<bool, ToolError> {
         let client = self.to.client;
         let mut offsets = update.later.clone();
         if !offsets.is_empty() {
@@ -108,8 +109,8 @@ impl Restore<'_> {
         }
         offsets.extend(update.first.clone());
         if offsets.is_empty() {
-            return Ok(());
+            return Ok(false);
         }
-        commit_offsets(client, group, update.is_share, offsets).await
+        commit_offsets(client, group, update.is_share, offsets).await.map(|()| true)
     }
 }

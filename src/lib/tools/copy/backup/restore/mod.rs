@@ -15,19 +15,19 @@ use std::sync::Arc;
 
 use regex::Regex;
 
-use super::moment::{Moment, MomentTopic};
+use super::moment::Moment;
 use super::schemas;
+use super::selected::MomentTopic;
 use super::verify::Depth;
 use crate::client::ClientError;
 use crate::records::error::Context as _;
 use crate::registry::RegistryClient;
-use crate::registry::archive::NewIds;
+use crate::registry::archive::{Destination, NewIds};
 use crate::tools::admin::state_topics::SCHEMAS_TOPIC;
 use crate::tools::admin::topic_config::Configs;
-use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, ProgressStore};
+use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, ProgressStore, is_fenced};
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{TopicName, TopicPartition};
-use claims::Claim;
 
 /// This entry exists while a run may have records in flight.
 const WRITING_KEY: &str = "restore:writing";
@@ -130,6 +130,20 @@ impl<'a> Restore<'a> {
         cancellation: &CancellationToken,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<RestoreSummary, ToolError> {
+        self.try_run(cancellation, on_progress).map_err(|error| {
+            if !error.client_cause().is_some_and(is_fenced) {
+                return error;
+            }
+            let message = "another restore of this backup has taken over";
+            ToolError::new(ToolErrorKind::Superseded, message).hint("run only one at a time")
+        })
+    }
+
+    fn try_run(
+        &mut self,
+        cancellation: &CancellationToken,
+        on_progress: &mut dyn FnMut(u64),
+    ) -> Result<RestoreSummary, ToolError> {
         let guarantee = Guarantee::Resumable(Box::new(self.store()));
         let params = JobParams { guarantee, follows: false, on_delivery: Arc::new(|_| {}) };
         let mut job = Job::new(self.to, params, self.reporter)?;
@@ -139,7 +153,7 @@ impl<'a> Restore<'a> {
 
         let claims = self.find_claims(&progress.entries)?;
         let new_ids = self.restore_schemas(&mut progress)?;
-        let claims: Vec<Claim> = self.prepare_topics(claims)?;
+        let claims = self.prepare_topics(claims)?;
         let mut targets = self.store_claims(&claims, &mut progress)?;
         let totals = self.write_records(&mut targets, &new_ids, &mut progress, on_progress)?;
         if cancellation.is_cancelled() {
@@ -169,14 +183,13 @@ impl<'a> Restore<'a> {
         let was_interrupted = progress.entries.contains_key(IMPORTING_KEY);
         progress.job.put(IMPORTING_KEY, Some(""))?;
         progress.job.commit()?;
-        let target = (self.to, self.params.registry);
-        let restored = schemas::restore(&saved, target, was_interrupted, self.reporter);
-        let new_ids = restored.map_err(|error| {
-            let flag = "to restore only the records, as they are, pass --keep-schema-ids";
-            let hint =
-                error.hint.as_ref().map_or(flag.to_owned(), |hint| format!("{hint}; {flag}"));
-            error.context("cannot restore the schemas").hint(hint)
-        })?;
+        let RestoreParams { registry, prefix, .. } = self.params;
+        let restored = schemas::fetch(self.to, registry, self.reporter).and_then(|existing| {
+            let to =
+                Destination { existing: &existing, is_beside: !prefix.is_empty(), was_interrupted };
+            schemas::restore(&saved, (self.to, registry), &to, self.reporter)
+        });
+        let new_ids = restored.context("cannot restore the schemas")?;
         progress.job.put(IMPORTING_KEY, None)?;
         progress.job.commit()?;
         if !new_ids.is_empty() {

@@ -15,13 +15,13 @@ use crate::registry::serdes::{IdTranslator, RecordPart};
 use crate::tools::admin::retention::RETENTION_MS;
 use crate::tools::admin::topic_config::CLEANUP_POLICY;
 use crate::tools::copy::backup::format::offset;
-use crate::tools::copy::backup::moment::{MomentFile, MomentPartition};
 use crate::tools::copy::backup::schemas::registry_error;
 use crate::tools::copy::backup::segment::SegmentReader;
+use crate::tools::copy::backup::selected::{MomentFile, MomentPartition};
 use crate::tools::copy::routes::Routes;
 use crate::tools::copy::write::write_fetched;
 use crate::tools::copy::{Transform, Transformed};
-use crate::tools::write::job::{Guarantee, Job, JobParams, Totals, is_fenced};
+use crate::tools::write::job::{Guarantee, Job, JobParams, Totals};
 use crate::tools::write::target::{OnExpired, Target, TargetRules};
 use crate::tools::{CancellationToken, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition};
@@ -74,13 +74,7 @@ impl<'a> Restore<'a> {
     ) -> Result<Totals, ToolError> {
         let mut writer = self.new_writer(progress)?;
         self.find_written(targets, progress.entries.contains_key(WRITING_KEY), &writer.job)?;
-        let written = self.write_rest(&mut writer, targets, new_ids, progress, on_progress);
-        match written {
-            Err(error) if error.client_cause().is_some_and(is_fenced) => {
-                return Err(progress.job.progress().superseded());
-            }
-            written => written?,
-        }
+        self.write_rest(&mut writer, targets, new_ids, progress, on_progress)?;
         progress.job.put(WRITING_KEY, None)?;
         progress.job.commit()?;
         Ok(writer.job.totals())
@@ -166,9 +160,10 @@ impl<'a> Restore<'a> {
 
     fn topic_ids<'t>(&'t self, index: usize, new_ids: &'t NewIds) -> TopicIds<'t> {
         let topic = &self.moment.topics[index];
-        let Some(registry) = self.params.registry.filter(|_| !new_ids.is_empty()) else {
+        let Some(registry) = self.params.registry else { return TopicIds::default() };
+        if new_ids.is_empty() {
             return TopicIds::default();
-        };
+        }
         let translator =
             |part| (part, IdTranslator::new(part, topic.name().as_str(), new_ids, registry));
         let compacts = topic.configs.get(CLEANUP_POLICY).is_some_and(|it| it.contains("compact"));

@@ -5,17 +5,18 @@ use super::claims::{Claim, Existing};
 use crate::client::{AlterOp, NewTopic, TopicInfo, try_concurrently};
 use crate::records::time::now_ms;
 use crate::tools::ToolError;
-use crate::tools::admin::retention::{RETENTION_BYTES, RETENTION_MS, limit};
+use crate::tools::admin::retention::{RETENTION_BYTES, RETENTION_MS, compacts, limit};
 use crate::tools::admin::topic_config::{
     CLEANUP_POLICY, Configs, affects_retention, effective, effective_after, overrides, values_equal,
 };
-use crate::tools::copy::backup::moment::MomentTopic;
+use crate::tools::copy::backup::selected::MomentTopic;
 use crate::tools::copy::partitions_of;
 use crate::tools::write::create::{
     ConfigChanges, Probe, TopicCreator, TopicSpec, check_key_partitions, to_list,
 };
 use crate::types::TopicName;
 
+const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
 const MESSAGE_BYTES: &str = "max.message.bytes";
 
 impl Restore<'_> {
@@ -52,9 +53,16 @@ impl Restore<'_> {
         let client = self.to.client;
         let count = saved.partitions.len();
         let (existing, claim) = match state {
-            Existing::Claimed(topic, claim) => (topic, Some(claim)),
+            Existing::Claimed(topic, claim) => {
+                if claim.configs != self.wanted_configs(saved) {
+                    self.adopt(creator, &self.spec(saved, name), (&topic, &claim.configs), count)
+                        .await?;
+                }
+                (topic, Some(claim))
+            }
             Existing::Empty(topic) => {
-                self.adopt(creator, &self.spec(saved, name), &topic, count).await?;
+                self.adopt(creator, &self.spec(saved, name), (&topic, &Configs::new()), count)
+                    .await?;
                 (topic, None)
             }
             Existing::Missing => {
@@ -74,12 +82,20 @@ impl Restore<'_> {
         Ok((client.wait_for_topic(name, count).await?, claim))
     }
 
-    /// Gives an empty topic the saved configs. A consumer may have had it created with the defaults.
+    /// Returns what makes a later run set the configs again if it changes.
+    pub(super) fn wanted_configs(&self, saved: &MomentTopic) -> Configs {
+        let mut configs = saved.configs.overrides.clone();
+        configs.extend(self.params.configs.clone());
+        configs
+    }
+
+    /// Gives an existing topic the saved configs, instead of those that an `earlier` run has given it.
+    /// A consumer may have had it created with the defaults.
     async fn adopt(
         &self,
         creator: &TopicCreator<'_>,
         spec: &TopicSpec,
-        topic: &TopicInfo,
+        (topic, earlier): (&TopicInfo, &Configs),
         count: usize,
     ) -> Result<(), ToolError> {
         let entries = creator.describe(topic.name.as_str()).await?;
@@ -88,7 +104,8 @@ impl Restore<'_> {
         wanted.extend(spec.chosen.clone());
         let mut changes = ConfigChanges::new();
         for name in own.keys().filter(|name| !wanted.contains_key(*name)) {
-            if affects_retention(name)
+            if earlier.contains_key(name)
+                || affects_retention(name)
                 || name.starts_with("message.timestamp.")
                 || name == MESSAGE_BYTES
             {
@@ -135,6 +152,18 @@ fn raised_limits(saved: &MomentTopic) -> Configs {
     let exceeds =
         |name, value: u64| limit(&configs, name).is_some_and(|limit| value > limit.unsigned_abs());
     let mut raised = Configs::new();
+    if compacts(&configs) && saved.contents().any(|contents| contents.has_null_key) {
+        // They are from before the topic was compacted.
+        for (name, value) in
+            [(CLEANUP_POLICY, "delete"), (RETENTION_MS, "-1"), (RETENTION_BYTES, "-1")]
+        {
+            raised.insert(name.to_owned(), value.to_owned());
+        }
+    }
+    let ahead_ms = saved.times_ms().map_or(0, |times| times.end().saturating_sub(now_ms()));
+    if exceeds(TIMESTAMP_AFTER, ahead_ms.max(0).unsigned_abs()) {
+        raised.insert(TIMESTAMP_AFTER.to_owned(), i64::MAX.to_string());
+    }
     if configs.get(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete")) {
         let age_ms = saved.times_ms().map_or(0, |times| now_ms().saturating_sub(*times.start()));
         let bytes_len = saved.contents().map(|contents| contents.bytes_len).max().unwrap_or(0);

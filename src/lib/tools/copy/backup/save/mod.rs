@@ -27,6 +27,8 @@ const GAP_HINT: &str = "the backup is otherwise complete; run it more often, or 
 
 /// What a backup saves.
 pub struct BackupParams<'a> {
+    /// Returns whether a topic is wanted, even if the cluster does not list it.
+    pub is_selected: &'a dyn Fn(&str) -> bool,
     /// Selects the groups. Each pattern is paired with its original text. No pattern selects all.
     pub groups: Vec<(String, Regex)>,
     /// Whether to save the schemas.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use super::Saver;
+use super::{Backup, Saver};
 use crate::client::{Cluster, Consumer, Fetched, Position};
 use crate::protocol::records::BatchView;
 use crate::records::text::count_of;
@@ -229,7 +229,7 @@ impl Saver<'_, '_> {
 
     fn compare_keys(&mut self, tp: &TopicPartition, files: &[SavedFile]) -> Result<(), ToolError> {
         let root = self.backup.writer.directory.path.clone();
-        let (from, reporter) = (self.backup.from, self.backup.reporter);
+        let Backup { from, reporter, .. } = *self.backup;
         let cancellation = self.cancellation;
         let comparison = KeyComparison { from, tp, root: &root, files, cancellation, reporter };
         for pass in 0..comparison.passes_count() {

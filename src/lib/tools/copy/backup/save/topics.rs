@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use super::Saver;
 use crate::client::{Cluster, ErrorCode, Isolation, TopicInfo, Topics, concurrently};
 use crate::records::time::format_time;
-use crate::tools::ToolError;
 use crate::tools::copy::backup::format::{SavedConfigs, SavedPartition, SavedTopic, TopicKey};
 use crate::tools::copy::partitions_of;
 use crate::tools::log_end::wait_until_readable;
 use crate::tools::offsets::Watermarks;
 use crate::tools::write::create::source_configs;
 use crate::tools::write::job::replicas_of;
+use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{LeaderEpoch, TopicName, TopicPartition};
 
 impl Saver<'_, '_> {
@@ -85,11 +85,12 @@ impl Saver<'_, '_> {
         for key in missing {
             match found.failed.get(key.name.as_str()) {
                 Some(ErrorCode::UnknownTopicOrPartition) => self.end_generation(&key, "deleted"),
-                Some(code) => {
-                    let warning = format!("cannot save topic '{}': {}", key.name, code.name());
-                    self.backup.reporter.warn(&warning);
+                Some(code) if (self.backup.params.is_selected)(key.name.as_str()) => {
+                    let message = format!("cannot save topic '{}': {}", key.name, code.name());
+                    let error = ToolError::new(ToolErrorKind::TopicHidden, message);
+                    self.summary.errors.push(error.hint("to leave it out, use --exclude"));
                 }
-                None => {}
+                Some(_) | None => {}
             }
         }
         Ok(())
@@ -163,8 +164,9 @@ impl Saver<'_, '_> {
                 self.next_key(&topic.name)
             }
             None => {
-                let unsaved = self.committed.unsaved_topics.as_ref().filter(|_| since_ms > 0);
-                is_watched = unsaved.is_some_and(|names| !names.contains(topic.name.as_str()));
+                let unsaved = self.committed.unsaved_topics.as_ref();
+                is_watched = since_ms > 0
+                    && unsaved.is_some_and(|names| !names.contains(topic.name.as_str()));
                 self.next_key(&topic.name)
             }
         };
