@@ -118,6 +118,9 @@ _klog() {
             klog__subcmd__cluster,add)
                 cmd="klog__subcmd__cluster__subcmd__add"
                 ;;
+            klog__subcmd__cluster,balance)
+                cmd="klog__subcmd__cluster__subcmd__balance"
+                ;;
             klog__subcmd__cluster,corrupt)
                 cmd="klog__subcmd__cluster__subcmd__corrupt"
                 ;;
@@ -1490,7 +1493,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__cluster)
-            opts="-b -X -F -q -v -h --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help up run status list logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info elect quorum unregister"
+            opts="-b -X -F -q -v -h --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help up run status list logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1555,6 +1558,72 @@ _klog() {
                     return 0
                     ;;
                 --port)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --brokers)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --property)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --properties)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --profile)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --proxy)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --address-map)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --password-command)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klog__subcmd__cluster__subcmd__balance)
+            opts="-y -b -X -F -q -v -h --drain --throttle --concurrency --yes --dry-run --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --drain)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --throttle)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --concurrency)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6017,7 +6086,7 @@ _klog() {
                     return 0
                     ;;
                 --partitioner)
-                    COMPREPLY=($(compgen -W "murmur2 consistent consistent_random fnv1a random sticky" -- "${cur}"))
+                    COMPREPLY=($(compgen -W "murmur2 consistent consistent_random fnv1a round-robin random sticky" -- "${cur}"))
                     return 0
                     ;;
                 --compression)
@@ -8634,7 +8703,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__describe)
-            opts="-r -b -X -F -q -v -h --regex --health --groups --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-r -b -X -F -q -v -h --regex --health --groups --replicas --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -8894,12 +8963,20 @@ _klog() {
             return 0
             ;;
         klog__subcmd__topic__subcmd__list)
-            opts="-r -i -b -X -F -q -v -h --regex --internal --names --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-r -i -b -X -F -q -v -h --regex --internal --names --sort --idle --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --sort)
+                    COMPREPLY=($(compgen -W "name partitions records size last-write" -- "${cur}"))
+                    return 0
+                    ;;
+                --idle)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --brokers)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0

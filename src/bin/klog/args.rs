@@ -25,8 +25,8 @@ use crate::error::Failure;
 pub struct ConnectionArgs {
     /// Bootstrap brokers
     ///
-    /// Defaults to the first of: the -F file, KLOG_BROKERS, the profile, a running local cluster,
-    /// localhost:9092.
+    /// Defaults to the first of: the -F file, --profile, KLOG_BROKERS, KLOG_CLUSTER, the current
+    /// profile, a running local cluster, localhost:9092.
     #[arg(short, long, value_name = "HOST:PORT,…")]
     pub brokers: Option<String>,
     /// Set a Kafka client property (repeatable)

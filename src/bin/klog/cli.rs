@@ -28,7 +28,7 @@ use crate::output::Output;
 
 /// Returns the tree of all subcommands.
 pub fn root() -> Subcommand {
-    let mut root = Subcommand::group(
+    let root = Subcommand::group(
         "klog",
         "A Kafka-compatible broker, command-line client and local cluster launcher",
     )
@@ -39,20 +39,17 @@ pub fn root() -> Subcommand {
          failure and 2 for a usage error.",
     )
     .examples(&[
-        ("klog serve", "Run a broker on 127.0.0.1:9092"),
+        ("klog cluster up -d", "Start a three-node cluster in the background"),
         ("seq 1 10 | klog produce numbers", "Produce one record per line"),
         ("klog consume numbers -e", "Print the records of a topic, then exit"),
-        ("klog cluster up -d", "Start a three-node cluster in the background"),
+        ("klog serve", "Run a broker on 127.0.0.1:9092"),
     ])
     .complete("profile", Names::Profiles)
     .complete("property", Names::Properties)
     .complete("set", Names::Configs(klog::internal::config::Scope::Broker))
-    .complete("deserializer", Names::Fixed(fixed_values::DESERIALIZERS))
-    .subcommands(cmd::all().into_iter().chain([
-        completions::command(),
-        links::command(),
-        man::command(),
-    ]));
+    .complete("deserializer", Names::Fixed(fixed_values::DESERIALIZERS));
+    let mut root = cmd::add_all(root)
+        .section("Set up", [completions::command(), links::command(), man::command()]);
     root.propagate();
     root
 }

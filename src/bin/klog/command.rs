@@ -5,9 +5,9 @@ use clap::{Arg, ArgMatches, Command};
 use klog::internal::config::Scope as ConfigScope;
 
 use crate::context::Context;
-use crate::error::acls::RequiredAcls;
-pub use crate::error::acls::Resource;
 pub use crate::error::hints::Scope;
+use klog::internal::tools::admin::required_acls::RequiredAcls;
+pub use klog::internal::tools::admin::required_acls::Resource;
 
 /// A node in the tree of subcommands.
 pub struct Subcommand {
@@ -108,6 +108,21 @@ impl Subcommand {
     ) -> Self {
         let under_heading = |child| Subcommand { heading: Some(heading), ..child };
         self.subcommands.extend(subcommands.into_iter().map(under_heading));
+        self
+    }
+
+    /// Lists flags under headings, by their long names.
+    pub fn flag_sections(mut self, sections: &[(&'static str, &str)]) -> Self {
+        let section_of = |arg: &Arg| {
+            let long = arg.get_long()?;
+            sections.iter().position(|(_, names)| names.split(' ').any(|name| name == long))
+        };
+        self.args.sort_by_key(section_of);
+        for arg in &mut self.args {
+            if let Some(section) = section_of(arg) {
+                *arg = std::mem::take(arg).help_heading(sections[section].0);
+            }
+        }
         self
     }
 

@@ -1,6 +1,5 @@
 //! Classifies errors into a code, a message, a hint and an exit status.
 
-pub mod acls;
 mod client;
 pub mod cluster;
 mod code;

@@ -122,7 +122,14 @@ impl Output {
 
     /// Returns the text of a failure's hint.
     pub fn hint(&self, failure: &Failure) -> Option<String> {
-        failure.hint.as_ref().map(|hint| self.hints.render(hint))
+        // The failure's own hint can only guess why a broker does not respond.
+        let cause = if failure.code == Code::Unreachable { self.hints.cause() } else { None };
+        cause.as_ref().or(failure.hint.as_ref()).map(|hint| self.hints.render(hint))
+    }
+
+    /// Returns whether a full-screen view has the terminal, which a message would garble.
+    pub fn is_drawing(&self) -> bool {
+        crossterm::terminal::is_raw_mode_enabled().unwrap_or(false)
     }
 
     /// Prints a message unless `-q` is set.

@@ -7,6 +7,7 @@ pub mod profiles;
 pub mod registry;
 pub mod registry_keys;
 pub mod target;
+mod watch;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -38,9 +39,6 @@ const WORKER_THREADS: usize = 2;
 /// A request that takes longer gets the [`STILL_WAITING`] message.
 const SLOW_REQUEST: Duration = Duration::from_secs(8);
 const STILL_WAITING: &str = "still waiting for the brokers (timeout: -X default.api.timeout.ms=MS)";
-/// Total throttle time from which the user is told about the quota, because the command would seem
-/// to hang.
-const NOTICEABLE_THROTTLE: Duration = Duration::from_secs(2);
 
 /// A client and its runtime.
 pub struct Session {
@@ -108,7 +106,8 @@ impl Session {
         let client = runtime
             .block_on(Client::connect(client))
             .map_err(|error| connect_error(error, &brokers, out))?;
-        runtime.spawn(watch_throttle(client.clone(), out).boxed());
+        runtime.spawn(watch::throttle(client.clone(), out).boxed());
+        runtime.spawn(watch::failures(client.clone(), out).boxed());
         Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })
     }
 
@@ -239,27 +238,11 @@ impl Session {
                 () = &mut future => return,
                 () = tokio::time::sleep(SLOW_REQUEST) => {}
             }
-            if self.client.throttled() < NOTICEABLE_THROTTLE {
+            if self.client.throttled() < watch::NOTICEABLE_THROTTLE {
                 out.info(STILL_WAITING);
             }
             future.await;
         });
-    }
-}
-
-/// Reports the total throttle time once it is noticeable, and again whenever it has quadrupled.
-async fn watch_throttle(client: Client, out: Output) {
-    let mut next = NOTICEABLE_THROTTLE;
-    loop {
-        tokio::time::sleep(NOTICEABLE_THROTTLE / 2).await;
-        let throttled = client.throttled();
-        if throttled >= next {
-            out.info(format!(
-                "throttled by a broker quota for {:.0} s so far (see 'klog quota list')",
-                throttled.as_secs_f64().ceil()
-            ));
-            next = throttled.saturating_mul(4);
-        }
     }
 }
 

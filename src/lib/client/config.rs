@@ -131,6 +131,8 @@ pub enum Partitioner {
     Random,
     /// Fills a batch for one partition, then switches to another, ignoring the key.
     Sticky,
+    /// Like `Murmur2`, but records without a key go to each partition in turn.
+    RoundRobin,
 }
 
 /// Producer configuration. Defaults match Kafka's unless a field says otherwise.
@@ -471,6 +473,7 @@ impl Partitioner {
             "fnv1a" | "fnv1a_random" => Partitioner::Fnv1a,
             "random" => Partitioner::Random,
             "sticky" => Partitioner::Sticky,
+            "round-robin" => Partitioner::RoundRobin,
             _ => return None,
         })
     }

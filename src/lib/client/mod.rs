@@ -263,6 +263,8 @@ struct Shared {
     /// Counts the requests in which the controller accepted a change. Concurrent admin calls share
     /// a quota, so each takes the others' success as progress.
     accepted_changes: AtomicUsize,
+    /// Counts the retries and the failed connections to brokers.
+    failures: AtomicUsize,
     /// The shortest time that opening and authenticating a connection has taken.
     fastest_connect: Mutex<Option<Duration>>,
     /// The addresses that the client has connected to, the bootstrap address first.
@@ -308,6 +310,7 @@ impl Client {
             unresponsive: Mutex::default(),
             rotation: AtomicUsize::new(0),
             accepted_changes: AtomicUsize::new(0),
+            failures: AtomicUsize::new(0),
             fastest_connect: Mutex::default(),
             reached: Mutex::default(),
             cluster_changed: OnceLock::new(),

@@ -63,6 +63,7 @@ impl Client {
         Box::pin(async move {
             self.pooled_connection(Endpoint::Broker(broker), class)
                 .await
+                .inspect_err(|_| self.count_failure())
                 .map_err(|error| self.suggest_address_map(error))
         })
     }
@@ -76,6 +77,7 @@ impl Client {
     ) -> Result<Arc<Connection>, ClientError> {
         slot.connection(self.advertised_address(broker)?, &self.shared)
             .await
+            .inspect_err(|_| self.count_failure())
             .map_err(|error| self.suggest_address_map(error))
     }
 
@@ -174,6 +176,17 @@ impl Client {
     /// before.
     pub(crate) fn rotate_brokers(&self) {
         self.shared.rotation.fetch_add(1, Ordering::Relaxed);
+        self.count_failure();
+    }
+
+    fn count_failure(&self) {
+        self.shared.failures.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns a number that grows while requests or connections fail.
+    #[doc(hidden)]
+    pub fn failures_count(&self) -> usize {
+        self.shared.failures.load(Ordering::Relaxed)
     }
 
     /// Connects to any broker at its advertised address, without retries.

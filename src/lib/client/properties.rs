@@ -374,7 +374,7 @@ pub const PROPERTIES: &[Property] = &[
     },
     Property {
         key: "partitioner",
-        expects: "murmur2, consistent, consistent_random, fnv1a, random or sticky",
+        expects: "murmur2, consistent, consistent_random, fnv1a, round-robin, random or sticky",
         apply: |c, v| put(&mut c.producer.partitioner, Partitioner::parse(v)),
     },
     Property {

@@ -7,8 +7,9 @@ use axum::http::StatusCode;
 use serde_json::{Value, json};
 
 use super::lock;
-use crate::client::{ClientError, ErrorCode};
+use crate::client::ClientError;
 use crate::registry::RegistryError;
+use crate::tools::admin::required_acls::Resource;
 use crate::tools::read::pipeline::PipelineErrorKind;
 use crate::tools::read::scan::ScanError;
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
@@ -18,13 +19,15 @@ pub type Result<T> = std::result::Result<T, PageError>;
 #[derive(Debug)]
 pub struct PageError {
     pub status: StatusCode,
-    title: &'static str,
+    pub title: &'static str,
     pub message: String,
+    /// The type of resource on which the brokers denied a request.
+    pub denied: Option<Resource>,
 }
 
 impl PageError {
     pub fn new(status: StatusCode, title: &'static str, message: impl ToString) -> PageError {
-        PageError { status, title, message: message.to_string() }
+        PageError { status, title, message: message.to_string(), denied: None }
     }
 
     pub fn invalid(message: impl ToString) -> PageError {
@@ -76,27 +79,19 @@ impl PageError {
     }
 
     fn of_client(error: &ClientError, message: String) -> PageError {
-        use ErrorCode::{
-            ClusterAuthorizationFailed, GroupAuthorizationFailed, TopicAuthorizationFailed,
-        };
-        match (error, error.code()) {
-            (ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. }, _) => {
+        if let denied @ Some(_) = error.code().and_then(Resource::denied_by) {
+            return PageError { denied, ..PageError::forbidden(message) };
+        }
+        match error {
+            ClientError::UnknownTopic { .. } | ClientError::UnknownPartition { .. } => {
                 PageError::not_found(message)
             }
-            (ClientError::Login { .. } | ClientError::NoToken { .. }, _) => PageError::new(
+            ClientError::Login { .. } | ClientError::NoToken { .. } => PageError::new(
                 StatusCode::BAD_GATEWAY,
                 "Cannot authenticate to the brokers",
                 message,
             ),
-            (
-                _,
-                Some(
-                    ClusterAuthorizationFailed
-                    | GroupAuthorizationFailed
-                    | TopicAuthorizationFailed,
-                ),
-            ) => PageError::forbidden(message),
-            (ClientError::NoBroker { tried }, _) if !tried.is_empty() => {
+            ClientError::NoBroker { tried } if !tried.is_empty() => {
                 let attempts = BTreeSet::from_iter(
                     tried.iter().map(|attempt| format!("{}: {}", attempt.address, attempt.reason)),
                 );
@@ -105,7 +100,7 @@ impl PageError {
                     Vec::from_iter(attempts).join("\n"),
                 )
             }
-            (ClientError::NoBroker { .. } | ClientError::Timeout { .. }, _) => {
+            ClientError::NoBroker { .. } | ClientError::Timeout { .. } => {
                 PageError::unavailable("Cannot reach the brokers", message)
             }
             _ if error.is_retriable() => {
@@ -132,7 +127,7 @@ impl From<ToolError> for PageError {
             ),
             _ => error.to_string(),
         };
-        match error.client_error() {
+        match error.client_cause() {
             Some(cause) => PageError::of_client(cause, message),
             None => PageError::invalid(message),
         }
@@ -183,7 +178,7 @@ impl From<RegistryError> for PageError {
             _ if error.is_not_found() => PageError::not_found(error),
             RegistryError::Rejected { status: 409 | 422, .. } => PageError::invalid(error),
             RegistryError::Rejected { status: 403, .. } => PageError::forbidden(error),
-            RegistryError::Unreachable { .. } => {
+            RegistryError::Unreachable { .. } | RegistryError::Rejected { status: 500.., .. } => {
                 PageError::unavailable("Cannot reach the schema registry", error)
             }
             _ => {

@@ -15,6 +15,7 @@ mod scan;
 mod table;
 mod topology;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,6 +32,8 @@ use crate::cluster::Home;
 use crate::net::http_server::ServerTls;
 use crate::os::Acceptor;
 use crate::registry::RegistryClient;
+use crate::tools::admin::health::BrokerHealth;
+use crate::types::BrokerId;
 use guard::Guard;
 use history::History;
 pub use login::LoginConfigError;
@@ -143,6 +146,8 @@ struct Console {
     may_alter_cluster: AtomicBool,
     client: OnceLock<Client>,
     history: History,
+    /// The brokers at the last probe. The metadata forgets one as soon as it is fenced.
+    known_brokers: Mutex<BTreeMap<BrokerId, BrokerHealth>>,
     scans: Arc<Semaphore>,
 }
 
@@ -153,6 +158,7 @@ impl Console {
             may_alter_cluster: AtomicBool::new(false),
             client: OnceLock::new(),
             history: History::default(),
+            known_brokers: Mutex::default(),
             scans: Arc::new(Semaphore::new(scan::SCANS_MAX)),
         }
     }

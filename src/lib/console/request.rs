@@ -54,6 +54,13 @@ impl PageRequest {
         request
     }
 
+    /// Returns a copy in which a parameter has this value.
+    pub fn replacing(&self, name: &str, value: String) -> PageRequest {
+        let mut request = self.clone();
+        request.params.retain(|(key, _)| key != name);
+        request.with(name, value)
+    }
+
     pub fn all<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a str> {
         self.params.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
     }

@@ -5,12 +5,12 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use serde_json::Value;
 
-use super::Console;
 use super::error::{PageError, Result};
 use super::sampler::{PROBE_TIMEOUT, remove_from_partitions};
+use super::{Console, lock};
 use crate::client::{Admin, Client, Cluster, Isolation, TopicInfo, Topics};
 use crate::cluster::{self, ClusterState};
-use crate::tools::admin::health::{self, BrokerState, Brokers, Controller};
+use crate::tools::admin::health::{self, BrokerHealth, BrokerState, Brokers, Controller};
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::types::TopicId;
 
@@ -88,6 +88,9 @@ pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Resu
         let brokers = Brokers::fetch(client, &cluster, PROBE_TIMEOUT).await;
 
         let up = brokers.ids(BrokerState::Up);
+        if !up.is_empty() {
+            lock(&console.known_brokers).clone_from(&brokers.all);
+        }
         cluster.brokers.retain(|id, _| up.contains(id));
         remove_from_partitions(&mut cluster, &brokers.ids(BrokerState::Unreachable));
         Ok(Topology { cluster, controller, brokers })
@@ -97,7 +100,12 @@ pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Resu
 /// Describes a cluster of which no broker responds, with the brokers that it last had.
 pub fn unreachable(console: &Console) -> Topology {
     let known = console.client.get().map(Client::cluster).unwrap_or_default();
-    let brokers = Brokers::unreachable(&known);
+    let mut brokers = Brokers::unreachable(&known);
+    for (id, health) in lock(&console.known_brokers).iter() {
+        let state = BrokerState::Missing;
+        let reason = Some("it was fenced".to_owned());
+        brokers.all.entry(*id).or_insert_with(|| BrokerHealth { state, reason, ..health.clone() });
+    }
     Topology { cluster: Cluster::default(), controller: Controller::Absent, brokers }
 }
 

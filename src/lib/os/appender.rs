@@ -24,6 +24,7 @@ mod tests;
 
 use std::io::{self, IoSlice};
 use std::os::fd::AsFd as _;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use memmap2::{Advice, MmapMut, MmapOptions};
@@ -34,6 +35,9 @@ use super::durable::{is_disk_full, is_unsupported};
 use super::sys::{self, FileLength};
 use super::{FullLen, LogFile};
 use crate::host;
+
+/// The bytes that this process has appended through memory maps.
+pub static MAPPED_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// The maximum size of a window, in bytes.
 pub const WINDOW_BYTES_MAX: u64 = 8 << 20;
@@ -511,6 +515,7 @@ impl Appender {
                 at += copied as u64;
             }
         }
+        MAPPED_BYTES.fetch_add(end - self.end, Ordering::Relaxed);
         Ok(())
     }
 

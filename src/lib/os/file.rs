@@ -327,7 +327,7 @@ impl FileSlice {
         }
         let mut sent = 0;
         while sent < self.bytes_len {
-            sent += sendfile(null.as_fd(), self, sent)?;
+            sent += send_counted(null.as_fd(), self, sent, &AtomicU64::new(0))?;
         }
         Ok(())
     }
@@ -361,11 +361,23 @@ impl Uncached {
     }
 }
 
+/// The bytes that this process has sent to sockets with `sendfile`.
+pub static SENDFILE_BYTES: AtomicU64 = AtomicU64::new(0);
+
 /// Sends the slice from byte `sent` on in one call, and returns how many bytes were sent.
 ///
 /// Fails with `WouldBlock` if the socket is full, and with `UnexpectedEof` if the file is too
 /// short. If the system or the file system lacks Linux's `sendfile`, one chunk is copied instead.
 pub fn sendfile(socket: BorrowedFd<'_>, slice: &FileSlice, sent: usize) -> io::Result<usize> {
+    send_counted(socket, slice, sent, &SENDFILE_BYTES)
+}
+
+fn send_counted(
+    socket: BorrowedFd<'_>,
+    slice: &FileSlice,
+    sent: usize,
+    uncopied: &AtomicU64,
+) -> io::Result<usize> {
     let Some(left) = slice.bytes_len.checked_sub(sent).filter(|left| *left > 0) else {
         return Ok(0);
     };
@@ -375,7 +387,7 @@ pub fn sendfile(socket: BorrowedFd<'_>, slice: &FileSlice, sent: usize) -> io::R
             let chunk = slice.part(sent, LOAD_BYTES).to_vec()?;
             Ok(nix::unistd::write(socket, &chunk)?)
         }
-        sent => sent,
+        sent => sent.inspect(|sent| _ = uncopied.fetch_add(*sent as u64, Ordering::Relaxed)),
     }
 }
 

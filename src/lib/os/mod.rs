@@ -22,7 +22,7 @@ pub mod sys;
 #[cfg(feature = "registry")]
 mod threads;
 
-pub use appender::{Appender, PrefaultJob, WriteBack};
+pub use appender::{Appender, MAPPED_BYTES, PrefaultJob, WriteBack};
 pub use bind::{
     Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use,
 };
@@ -34,8 +34,8 @@ pub use durable::{
     write_file,
 };
 pub use file::{
-    FileSlice, LONG_READ_BYTES_MIN, LogFile, SENDFILE_BYTES_MIN, Uncached, sendfile,
-    write_back_gently,
+    FileSlice, LONG_READ_BYTES_MIN, LogFile, SENDFILE_BYTES, SENDFILE_BYTES_MIN, Uncached,
+    sendfile, write_back_gently,
 };
 pub use listener::inherited_listener;
 pub use map::ReadMap;

@@ -31,6 +31,8 @@ pub enum ToolErrorKind {
     UnknownBroker,
     /// The replication factor exceeds the number of eligible brokers.
     TooFewBrokers,
+    /// A reassignment or an election has not completed.
+    NotDone,
     /// A source topic was deleted during the run.
     SourceDeleted,
     /// The source lost records that were already copied.

@@ -159,7 +159,7 @@ impl RegistryClient {
     }
 
     /// Returns the subjects that have this id, if the registry shows them.
-    pub(super) fn subjects_of(&self, id: i32, subject: &str) -> Result<Vec<String>> {
+    pub(in crate::registry) fn subjects_of(&self, id: i32, subject: &str) -> Result<Vec<String>> {
         let query = subject_query(Some(subject));
         let versions = self.get_if_available(&format!("/schemas/ids/{id}/versions{query}"))?;
         let versions = versions.as_array().into_iter().flatten();

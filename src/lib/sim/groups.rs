@@ -492,7 +492,7 @@ fn event(ticket: Ticket, request: GroupRequest) -> Event {
         GroupRequest::Leave { member } => Event::Leave(
             ticket,
             group_id(),
-            vec![LeavingMember { member: Some(member), instance: None }],
+            vec![LeavingMember { reason: None, member: Some(member), instance: None }],
         ),
         GroupRequest::FetchOffsets { .. } => {
             unreachable!("offset fetches do not go through `step`")

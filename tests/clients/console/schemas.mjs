@@ -116,6 +116,7 @@ export async function schemaChecks({ origin, prefix }) {
     produce(topic, [{ value_b64: schemaId.toString("base64") }]);
     await open(`${origin}/topics/${topic}/records`);
     await shows("#scan-warnings", /cannot be decoded/);
+    await open(`${origin}/topics/${topic}/records?in=value&q=id`);
     await press("CSV", "link");
     await shows("#export-error", /select the Raw format/);
   });

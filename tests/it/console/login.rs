@@ -358,3 +358,22 @@ fn only_an_https_public_url_uses_a_cookie() {
     assert_eq!(attributes, "Path=/kafka/; HttpOnly; SameSite=Lax; Secure");
     assert_eq!(console.exchange("GET", "/kafka/topics", &format!("Cookie: {cookie}"), "").0, 200);
 }
+
+#[test]
+fn refusals_name_their_reason() {
+    let sandbox = cluster(CLUSTER);
+    let console = console(&sandbox, &[]);
+    let bob = sign_in(&console, "bob");
+    assert!(bob.get("/groups").1.contains("only the topics and groups that you may see"));
+    let form = "topic=orders&key=&key_encoding=null&value=a&value_encoding=text&confirmed=on";
+    let (status, body) = bob.post("/produce", form);
+    assert!(status == 403 && body.contains("klog acl add write --user NAME --topic"), "{body}");
+
+    let alice = sign_in(&console, "alice");
+    let form = "user=bob,+carol&resource=topic&name=orders&topic=read&permission=allow";
+    let (status, body) = alice.post("/acls/add", form);
+    assert!(status == 400 && body.contains("names only one user"), "{body}");
+    let (status, body) = alice.post("/users/delete?name=klog", "confirmed=on");
+    assert!(status == 409 && body.contains("would be locked out"), "{body}");
+    sandbox.run("user delete klog -y").assert_failure(1, &["would be locked out"]);
+}

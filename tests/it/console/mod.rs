@@ -3,4 +3,5 @@
 mod dead_letters;
 mod login;
 mod outage;
+mod queries;
 mod topics;

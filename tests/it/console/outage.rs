@@ -37,3 +37,17 @@ fn hanging_nodes_are_unreachable_although_the_metadata_lists_them() {
         (is_shown && top["under_replicated"] == 3).then_some(())
     });
 }
+
+#[test]
+fn fenced_node_is_still_counted_when_the_others_fail() {
+    let mut cluster = ServeCluster::of_three(&[]);
+    let words = ["console", "-b", &cluster.brokers(), "--listen", "127.0.0.1:0"];
+    let console = Console::spawn(cluster.sandbox.command(&words));
+    let await_overview =
+        |text: &str| until(text, TEST_TIMEOUT, || console.get("/").contains(text).then_some(()));
+    await_overview("3 of 3");
+    cluster.stop(&[3]);
+    await_overview("2 of 3");
+    cluster.end(&[1, 2], Signal::SIGKILL);
+    await_overview("0 of 3");
+}

@@ -1,8 +1,10 @@
 //! Local clusters, which the `klog cluster` commands start and control.
 
 mod apply;
+mod balance;
 mod compose;
 mod data;
+mod explanations;
 mod export;
 mod health;
 mod membership;

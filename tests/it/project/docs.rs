@@ -405,6 +405,11 @@ impl Shell {
             word_after(&self.output("stdout"), "ready on ")
         });
         self.addresses.insert(shown, address);
+        if let Some(shown) = word_after(command, "--http ") {
+            let logged = || word_after(&self.output("stdout"), "metrics http://");
+            let url = until("the HTTP address is logged", TEST_TIMEOUT, logged);
+            self.addresses.insert(shown, url.split('/').next().unwrap().to_owned());
+        }
         self.output("stdout")
     }
 

@@ -1,5 +1,6 @@
 //! The documentation, the examples and the packages.
 
+mod deployment;
 mod docs;
 mod examples;
 #[cfg(target_os = "linux")]

@@ -31,6 +31,14 @@ impl Console {
         console
     }
 
+    /// Returns whether a process of the console, such as that of an expression, is running.
+    pub fn has_child(&self) -> bool {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", self.child.id()));
+        let mut lists =
+            threads.into_iter().flatten().flatten().map(|it| it.path().join("children"));
+        lists.any(|path| std::fs::read(path).is_ok_and(|pids| !pids.is_empty()))
+    }
+
     /// Returns the body of a successful response.
     pub fn get(&self, path: &str) -> String {
         let (status, body) = self.send("GET", path, "");

@@ -33,6 +33,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("records/", &["consume"]),
     ("schema/generate/", &["produce"]),
     ("tools/admin/acls.rs", &["acl add"]),
+    ("tools/admin/balance/", &["cluster balance"]),
     ("tools/admin/lag.rs", &["mirror"]),
     ("tools/admin/listeners.rs", &["serve"]),
     ("tools/admin/reset.rs", &["group reset"]),

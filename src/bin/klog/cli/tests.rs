@@ -44,8 +44,8 @@ fn short_help_fits_one_screen_and_names_every_flag() {
     for_each_help(unwrapped_parser(), |command, short, _| {
         // Each subcommand and heading of these needs a line.
         let lines_max = match command.name {
-            "cluster" => 48,
-            "klog" => 41,
+            "cluster" | "klog" => 48,
+            "produce" => 44,
             _ => 37,
         };
         assert!(short.lines().count() <= lines_max, "too many lines:\n{short}");

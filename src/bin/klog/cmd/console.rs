@@ -4,6 +4,7 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::time::Duration;
 
+use klog::client::ClientConfig;
 use klog::internal::console::{
     ConsoleConfig, ConsoleServer, LoginConfigError, PublicUrl, TOKEN_VARIABLE,
 };
@@ -16,6 +17,7 @@ use crate::args::{self, InvalidValue};
 use crate::command::Subcommand;
 use crate::context::Context;
 use crate::error::{Failure, hints};
+use crate::output::Output;
 use crate::process::signals;
 use crate::session::{self, CommandProperties, SessionConfig};
 
@@ -107,6 +109,18 @@ pub fn command() -> Subcommand {
         ])
 }
 
+/// Returns the flags of the commands that pages show. They may be pasted into a shell that lacks the
+/// variables of this one.
+fn broker_flags(client: &ClientConfig, out: Output) -> String {
+    let flags = out.hints.broker_flags();
+    let is_by_variable =
+        ["KLOG_CLUSTER", "KLOG_BROKERS"].iter().any(|name| std::env::var_os(name).is_some());
+    if flags.is_empty() && is_by_variable {
+        return hints::format_flag("-b", Some(&client.bootstrap_servers.join(",")));
+    }
+    flags
+}
+
 fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let session =
@@ -137,7 +151,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
             .login
             .then(|| args.session_timeout.unwrap_or(DEFAULT_SESSION_TIMEOUT)),
         program: super::cluster::current_exe()?,
-        broker_flags: out.hints.broker_flags(),
+        broker_flags: broker_flags(&client, out),
         // The URL on the command line may contain a password, so use the parsed one.
         registry_flags: hints::format_flag(
             "--registry",

@@ -34,31 +34,37 @@ mod user;
 
 use crate::command::Subcommand;
 
-/// Returns the subcommands in the order of the help.
-pub fn all() -> Vec<Subcommand> {
-    vec![
-        serve::command(),
-        produce::command(),
-        consume::command(),
-        browse::command(),
-        topic::command(),
-        group::command(),
-        txn::command(),
-        schema::command(),
-        cluster::command(),
-        top::command(),
-        console::command(),
-        config::command(),
-        user::command(),
-        quota::command(),
-        acl::command(),
-        apply::export::command(),
-        apply::command(),
-        mirror::command(),
-        backup::command(),
-        restore::command(),
-        bench::command(),
-        log::command(),
-        profile::command(),
-    ]
+/// Adds the subcommands to `root`, in the order of the help.
+pub fn add_all(root: Subcommand) -> Subcommand {
+    root.section("Get started", [produce::command(), consume::command(), cluster::command()])
+        .section(
+            "Look and measure",
+            [browse::command(), top::command(), console::command(), bench::command()],
+        )
+        .section(
+            "Administer",
+            [
+                topic::command(),
+                group::command(),
+                txn::command(),
+                schema::command(),
+                config::command(),
+                user::command(),
+                quota::command(),
+                acl::command(),
+                apply::export::command(),
+                apply::command(),
+            ],
+        )
+        .section(
+            "Run brokers and keep data safe",
+            [
+                serve::command(),
+                mirror::command(),
+                backup::command(),
+                restore::command(),
+                log::command(),
+            ],
+        )
+        .section("Set up", [profile::command()])
 }

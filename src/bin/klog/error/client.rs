@@ -4,10 +4,10 @@ use klog::client::{ApiKey, ClientError, ConfigError, ErrorCode};
 use klog::internal::client::CONSUMER_PROTOCOL;
 use klog::internal::config::{self, Scope};
 
-use super::acls::Resource;
 use super::connection;
 use super::hints::{Hint, shell_quote};
 use super::{Code, Failure};
+use klog::internal::tools::admin::required_acls::Resource;
 
 /// Returns a failure with `message` and with the code and hint for `error`.
 pub fn from_client(error: &ClientError, message: String) -> Failure {

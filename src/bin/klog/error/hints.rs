@@ -3,17 +3,17 @@
 //! A suggested command gets the `--name`, `-b`, `--profile` or `-F` flag that selects the current
 //! cluster. Without it, the command could change or delete something in another cluster.
 
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use klog::client::AuthFailure;
 use klog::cluster::Home;
 use klog::internal::cluster::{DEFAULT_NAME, named_by_environment};
 pub use klog::internal::records::text::shell_quote;
 
-pub use super::acls::ASK_ADMIN;
-use super::acls::{RequiredAcls, Resource};
 use super::connection;
 use super::spelling::Spelling;
+pub use klog::internal::tools::admin::required_acls::ASK_ADMIN;
+use klog::internal::tools::admin::required_acls::{RequiredAcls, Resource};
 
 /// What the user can do about a failure. [`HintContext::render`] turns it into text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,6 +54,8 @@ pub struct HintContext {
     broker_flags: OnceLock<BrokerFlags>,
     local_cluster: OnceLock<LocalCluster>,
     password_hint: OnceLock<&'static str>,
+    /// The hint for what was last found wrong with the cluster.
+    cause: Mutex<Option<Hint>>,
 }
 
 /// The flags that selected the brokers, each with a leading space.
@@ -122,6 +124,16 @@ impl HintContext {
     /// Records the hint for rejected credentials if the password is missing or was overridden.
     pub fn set_password_hint(&self, hint: &'static str) {
         self.password_hint.get_or_init(|| hint);
+    }
+
+    /// Records the hint for what is wrong with the cluster, or that nothing is.
+    pub fn set_cause(&self, hint: Option<Hint>) {
+        *self.cause.lock().unwrap_or_else(PoisonError::into_inner) = hint;
+    }
+
+    /// Returns the hint from [`HintContext::set_cause`].
+    pub fn cause(&self) -> Option<Hint> {
+        self.cause.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub fn render(&self, hint: &Hint) -> String {

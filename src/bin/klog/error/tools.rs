@@ -21,6 +21,7 @@ impl From<&ToolError> for Failure {
             ToolErrorKind::FormatTooNarrow => Failure::failed(Code::FormatTooNarrow, message),
             ToolErrorKind::UnknownBroker => Failure::failed(Code::UnknownBroker, message),
             ToolErrorKind::TooFewBrokers => Failure::failed(Code::TooFewBrokers, message),
+            ToolErrorKind::NotDone => Failure::failed(Code::NotDone, message),
             ToolErrorKind::SourceDeleted => Failure::failed(Code::UnknownTopic, message),
             ToolErrorKind::SourceTruncated => Failure::failed(Code::SourceCut, message),
             ToolErrorKind::SourceGap => Failure::failed(Code::SourceGap, message),

@@ -80,11 +80,17 @@ impl<R: Item> Report<R> {
     }
 
     /// Prints the results. Fails if any item failed.
-    pub fn finish(self) -> anyhow::Result<()> {
+    pub fn finish(mut self) -> anyhow::Result<()> {
+        let rows = std::mem::take(&mut self.rows);
+        self.finish_with(R::COLUMNS, &rows)
+    }
+
+    /// Like [`Report::finish`], with another table for the same items.
+    pub fn finish_with(self, columns: &[&str], rows: &[Vec<String>]) -> anyhow::Result<()> {
         if self.out.json {
             self.out.print_json(&json!({ self.list: self.objects }))?;
-        } else if !self.rows.is_empty() || !self.failed {
-            self.out.table(R::COLUMNS, &self.rows)?;
+        } else if !rows.is_empty() || !self.failed {
+            self.out.table(columns, rows)?;
         }
         if self.out.dry_run && !self.out.json && !R::COLUMNS.contains(&"result") {
             self.out.info("nothing was changed (--dry-run)");

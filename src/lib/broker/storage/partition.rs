@@ -15,6 +15,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use bytes::Bytes;
@@ -69,6 +70,10 @@ pub struct Partition {
     /// Held during a compaction pass, because passes share a work directory.
     compacting: Mutex<()>,
     supervisor: Supervisor,
+    /// The bytes that producers have written, for the metrics.
+    pub(crate) produced_bytes: AtomicU64,
+    /// The bytes that consumers have fetched, for the metrics.
+    pub(crate) consumed_bytes: AtomicU64,
 }
 
 impl Partition {
@@ -105,6 +110,8 @@ impl Partition {
                 driver: Mutex::new(Driver::new(log, replica, observer)),
                 rolled,
                 flushing: tokio::sync::Mutex::default(),
+                produced_bytes: AtomicU64::new(0),
+                consumed_bytes: AtomicU64::new(0),
                 compacting: Mutex::default(),
                 supervisor,
             }

@@ -96,8 +96,9 @@ fn list(ids: &[BrokerId]) -> String {
 }
 
 /// Logs the rebalances in records that a group coordinator is about to append.
-pub fn log_rebalances(node: BrokerId, records: &[group::Record]) {
+pub fn log_rebalances(node: BrokerId, records: &[group::Record], groups: &group::Groups) {
     let node = node.get();
+    let reason_of = |id: &str| groups.rebalances(id).map_or("", |it| it.reason.as_str());
     for record in records {
         match record {
             group::Record::Group(id, Some(state)) => {
@@ -106,6 +107,7 @@ pub fn log_rebalances(node: BrokerId, records: &[group::Record]) {
                 let members = state.members.len();
                 tracing::info!(
                     target: GROUP_LOG, node, group, protocol = "classic", generation, members,
+                    reason = reason_of(id),
                     "group rebalanced"
                 );
             }
@@ -114,6 +116,7 @@ pub fn log_rebalances(node: BrokerId, records: &[group::Record]) {
                 let epoch = assignment.epoch.get();
                 tracing::info!(
                     target: GROUP_LOG, node, group, protocol = "consumer", epoch,
+                    reason = reason_of(id),
                     "group rebalanced"
                 );
             }

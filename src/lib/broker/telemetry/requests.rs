@@ -4,6 +4,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::protocol::api::ApiKey;
+use crate::protocol::error::ErrorCode;
 
 /// Upper bounds of the latency buckets, in microseconds.
 pub const BUCKETS_US: [u64; 12] =
@@ -17,6 +18,7 @@ pub struct RequestMetrics {
     pub(crate) latencies: Vec<Histogram>,
     pub(crate) produce_bytes: AtomicU64,
     pub(crate) response_bytes: AtomicU64,
+    pub(crate) failed_writes: AtomicU64,
     /// Whether the node has started to serve clients.
     pub(crate) has_joined: AtomicBool,
 }
@@ -36,6 +38,7 @@ impl RequestMetrics {
             latencies,
             produce_bytes: AtomicU64::new(0),
             response_bytes: AtomicU64::new(0),
+            failed_writes: AtomicU64::new(0),
             has_joined: AtomicBool::new(false),
         }
     }
@@ -54,6 +57,22 @@ impl RequestMetrics {
     pub(crate) fn received(&self, api: ApiKey, bytes_len: usize) {
         if api == ApiKey::Produce {
             self.produce_bytes.fetch_add(bytes_len as u64, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts the result of a batch, unless it only tells the producer to look for the leader or to
+    /// wait for its last transaction.
+    pub(crate) fn produced(&self, code: ErrorCode) {
+        let is_routine = matches!(
+            code,
+            ErrorCode::None
+                | ErrorCode::NotLeaderOrFollower
+                | ErrorCode::UnknownTopicOrPartition
+                | ErrorCode::UnknownTopicId
+                | ErrorCode::ConcurrentTransactions
+        );
+        if !is_routine {
+            self.failed_writes.fetch_add(1, Ordering::Relaxed);
         }
     }
 

@@ -34,7 +34,7 @@ use crate::protocol::consumer_protocol::{Subscription, decode_assignment};
 use crate::protocol::error::ErrorCode;
 use crate::types::{
     BrokerId, CollectMap as _, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName,
-    TopicPartition,
+    TopicPartition, WallMs,
 };
 
 /// The state of a group that may have members, if the broker cannot describe them.
@@ -80,6 +80,11 @@ pub struct GroupInfo {
     /// The members, sorted by id. Empty for [`GroupKind::Other`], whose members cannot be
     /// described.
     pub members: Vec<GroupMember>,
+    /// The group's epoch or generation, which each rebalance increases. Only klog reports that of a
+    /// classic group.
+    pub epoch: Option<i32>,
+    /// When and why the group last rebalanced. Only klog reports it.
+    pub last_rebalance: Option<(WallMs, String)>,
 }
 
 impl GroupInfo {
@@ -325,6 +330,7 @@ impl Admin {
     pub(crate) async fn describe_group(&self, group: &str) -> Result<GroupInfo, ClientError> {
         let request = DescribeGroupsRequest {
             groups: vec![group.to_owned()],
+            include_rebalance: true,
             ..DescribeGroupsRequest::default()
         };
         let code = |r: &crate::protocol::api::k15_describe_groups::DescribeGroupsResponse| {
@@ -349,7 +355,7 @@ impl Admin {
         let unknown = ErrorCode::from(described.error_code) == ErrorCode::GroupIdNotFound;
         if unknown || described.group_state == "Dead" {
             if let Some(info) = self.describe_consumer_group(group, coordinator).await? {
-                return Ok(info);
+                return Ok(GroupInfo { last_rebalance: last_rebalance(&described), ..info });
             }
             if let Some(info) = self.describe_share_group(group, coordinator).await? {
                 return Ok(info);
@@ -422,6 +428,8 @@ impl Admin {
             kind: GroupKind::Consumer,
             coordinator,
             members,
+            epoch: Some(described.group_epoch),
+            last_rebalance: None,
         }))
     }
 
@@ -454,6 +462,8 @@ impl Admin {
             kind,
             coordinator,
             members: Vec::new(),
+            epoch: None,
+            last_rebalance: None,
         })
     }
 
@@ -478,6 +488,8 @@ impl Admin {
             kind,
             coordinator,
             members: Vec::new(),
+            epoch: None,
+            last_rebalance: None,
         })
     }
 
@@ -770,7 +782,13 @@ fn is_of_consumers(protocol_type: &str) -> bool {
     matches!(protocol_type, "consumer" | "")
 }
 
+fn last_rebalance(described: &ResponseGroup) -> Option<(WallMs, String)> {
+    let at = WallMs(described.rebalanced_at_ms);
+    (!described.rebalance_reason.is_empty()).then(|| (at, described.rebalance_reason.clone()))
+}
+
 fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
+    let last_rebalance = last_rebalance(&described);
     let consumers = is_of_consumers(&described.protocol_type);
     let member = |m: crate::protocol::api::k15_describe_groups::ResponseMember| {
         // Other protocol types have their own formats for these bytes.
@@ -791,6 +809,8 @@ fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
     let mut members: Vec<GroupMember> = described.members.into_iter().map(member).collect();
     members.order_by(|a, b| a.id.cmp(&b.id));
     GroupInfo {
+        epoch: Some(described.generation).filter(|generation| *generation > 0),
+        last_rebalance,
         group: described.group_id,
         state: described.group_state,
         protocol_type: described.protocol_type,

@@ -182,6 +182,8 @@ impl Admin {
             kind: GroupKind::Share,
             coordinator,
             members,
+            epoch: Some(found.group_epoch),
+            last_rebalance: None,
         }))
     }
 }

@@ -62,7 +62,15 @@ impl PartitionSelector {
         assert!(count > 0, "a topic has a partition");
         assert!(!available.is_empty(), "without leaders, all partitions are available");
         match (self.partitioner, key) {
-            (Partitioner::Murmur2, Some(key)) => murmur2_partition(key, count),
+            (Partitioner::Murmur2 | Partitioner::RoundRobin, Some(key)) => {
+                murmur2_partition(key, count)
+            }
+            (Partitioner::RoundRobin, None) => {
+                let last = self.sticky_index;
+                let next = last.checked_add(1).unwrap_or_else(|| self.draw(available.len()));
+                self.sticky_index = next % available.len();
+                available[self.sticky_index]
+            }
             (Partitioner::Consistent, key) => consistent_partition(key.unwrap_or_default(), count),
             (Partitioner::ConsistentRandom, Some(key @ [_, ..])) => {
                 consistent_partition(key, count)
@@ -143,6 +151,7 @@ impl Partitioner {
             Partitioner::Fnv1a => "fnv1a",
             Partitioner::Random => "random",
             Partitioner::Sticky => "sticky",
+            Partitioner::RoundRobin => "round-robin",
         }
     }
 
@@ -154,7 +163,7 @@ impl Partitioner {
             _ if count == 0 => return None,
             Partitioner::ConsistentRandom if key.is_empty() => return None,
             Partitioner::Random | Partitioner::Sticky => return None,
-            Partitioner::Murmur2 => murmur2_partition(key, count),
+            Partitioner::Murmur2 | Partitioner::RoundRobin => murmur2_partition(key, count),
             Partitioner::Consistent | Partitioner::ConsistentRandom => {
                 consistent_partition(key, count)
             }

@@ -32,6 +32,21 @@ const CA_YEARS: i32 = 20;
 /// The broker certificate is issued again whenever the whole cluster starts.
 const BROKER_YEARS: i32 = 2;
 
+impl Home {
+    /// Explains why `user` must not be deleted, if it is the cluster's generated super user.
+    #[doc(hidden)]
+    pub fn needs_user(&self, user: &str) -> Option<String> {
+        let has_users = self.read().ok()??.options.sasl.is_some();
+        (has_users && user == USER).then(|| {
+            format!(
+                "cannot delete user '{USER}': the commands and services of cluster '{}' sign in as \
+                 this user, and would be locked out",
+                self.name()
+            )
+        })
+    }
+}
+
 /// Whether this module writes a file of that name.
 pub fn is_generated(name: &str) -> bool {
     [BROKER_KEYSTORE, JWKS, ISSUER_KEY, CA, CA_KEY, PASSWORD]

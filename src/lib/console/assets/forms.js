@@ -115,6 +115,13 @@ function editorClicked(form, target) {
   edited(form);
 }
 
+// A schema that was detected for one topic must not encode a record for another. An empty field means the topic's own.
+document.querySelector("input[name=topic]")?.addEventListener("input", () => {
+  for (const input of document.querySelectorAll("input[data-of-topic]")) {
+    if (input instanceof HTMLInputElement && input.value === input.defaultValue) input.value = "";
+  }
+});
+
 document.addEventListener("submit", (event) => {
   const { target: form, submitter } = event;
   if (!(form instanceof HTMLFormElement) || form.method !== "post") return;

@@ -9,6 +9,7 @@ import { find, messageOf, paragraph, parse, request, setText, urlOf } from "./do
  * @property {number} scanned offsets read so far
  * @property {number} total offsets in the range
  * @property {Record<string, string> | null} next the parameters that continue the list or the tail, if anything is left
+ * @property {Record<string, string> | null} window the parameters that select exactly the offsets of this list
  * @property {string[]} warnings
  * @property {boolean} done whether this page has ended; in a live tail, a newer page follows
  * @property {boolean} full whether the page ended because it has enough rows
@@ -34,6 +35,8 @@ const params = new URLSearchParams(location.search);
 const isTail = Boolean(params.get("tail"));
 const isOldestFirst = params.get("order") === "oldest" && !isTail;
 let scan = new AbortController();
+/** Whether the form has changed since it was submitted. */
+let isEdited = false;
 /** @type {Record<string, string> | null} Where the live tail continues, once it has shown its first page. */
 let position = null;
 /** @type {Element[]} The rows after that position, or all rows if there is none. */
@@ -146,6 +149,7 @@ async function start() {
       setText("#scan-warnings", event.warnings.join("\n"));
       find("#no-rows").hidden = rows.hasChildNodes() || !(position || (event.done && (isTail || !event.next)));
       if (!position) showProgress(event);
+      if (event.window && !isEdited) pinExports(event.window);
       if (isTail) silence = setTimeout(() => signal.aborted || setState("scanning", "Waiting for the brokers…"), SILENCE_MS);
       if (!isTail || !event.done) continue;
 
@@ -168,8 +172,16 @@ function stop(state) {
   setState(state, isTail ? "Paused" : `Cancelled · ${find("#scan-status").textContent}`);
 }
 
+/** @param {Record<string, string>} window */
+function pinExports(window) {
+  for (const link of document.querySelectorAll("a[data-file]")) {
+    if (link instanceof HTMLAnchorElement) link.search = String(new URLSearchParams({ ...Object.fromEntries(new URLSearchParams(link.search)), ...window }));
+  }
+}
+
 /** Makes the links that start a tail or an export select what the form shows, even before it is submitted. */
 function updateLinks() {
+  isEdited = true;
   const fields = [...new FormData(/** @type {HTMLFormElement} */ (find("form.query")))];
   const selection = fields.filter(([name, value]) => name !== "tail" && value).map(([name, value]) => [name, String(value)]);
   for (const link of document.querySelectorAll("a[data-query]")) {
@@ -203,6 +215,7 @@ if (document.querySelector("#search-in")) {
 }
 
 if (document.querySelector("#records")) {
+  params.set("now", find("#records").dataset.now ?? "");
   find("#toggle").addEventListener("click", () => (isRunning() ? stop("paused") : start()));
   find("form.query").addEventListener("input", updateLinks);
   find("#rows").addEventListener("toggle", loadDetail, true);

@@ -12,7 +12,7 @@ use crate::console::history::Series;
 use crate::console::request::{PageRequest, encode};
 use crate::console::scan::query::position_argument;
 use crate::console::{chart, render, table, topology};
-use crate::records::offset_expr::parse_offset;
+use crate::records::offset_expr::{OffsetExpr, parse_offset};
 use crate::records::offsets_csv::GroupOffsets;
 use crate::records::text::count_of;
 use crate::records::time::now_ms;
@@ -244,10 +244,10 @@ async fn plan_reset(
         }
     };
     let argument = position_argument(to);
-    if let Ok(position) = parse_offset(&argument, now_ms()) {
-        position.reject_far_future(now_ms())?;
-    }
-    let target = ResetTarget::parse(&argument, now_ms()).map_err(|_| {
+    let target = ResetTarget::parse(&argument, now_ms()).map_err(|error| {
+        if matches!(parse_offset(&argument, now_ms()), Ok(OffsetExpr::Time(_))) {
+            return error.into();
+        }
         let expected = "earliest, latest, an offset, a shift such as -100, or a past time such as \
              -1h or 2026-01-31 12:00";
         PageError::invalid(format!("invalid position '{to}': use {expected}"))

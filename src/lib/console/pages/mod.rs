@@ -29,6 +29,7 @@ use tokio::time::timeout;
 use super::error::{PageError, Result};
 use super::request::PageRequest;
 use super::{Console, render};
+use crate::tools::admin::required_acls::{RequiredAcls, Resource};
 
 /// Fits a record of 2 MiB in hex.
 const FORM_BYTES_MAX: usize = 8 << 20;
@@ -165,7 +166,35 @@ async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Res
         Err(error) => Err(error),
     };
     request.console.history.mark_viewed();
-    response.unwrap_or_else(|error| render::error(&request, &headers, &error))
+    response.unwrap_or_else(|mut error| {
+        if let Some(denied) = error.denied {
+            let acls = required_acls(&request.path, is_change);
+            error = error.with_line(&acls.hint(denied));
+        }
+        render::error(&request, &headers, &error)
+    })
+}
+
+/// Returns the ACLs that a page needs, which are those of its equivalent command.
+fn required_acls(path: &str, is_change: bool) -> RequiredAcls {
+    use Resource::{Cluster, Group, Topic};
+    let segments = Vec::from_iter(path.split('/').skip(1));
+    let operations: &[_] = match (segments.as_slice(), is_change) {
+        (["produce"], _) => &[(Topic, "write")],
+        (["create-topic"], _) => &[(Topic, "create")],
+        (["topics", _, "grow"], _) => &[(Topic, "alter")],
+        (["topics", _, "purge" | "delete"], _) => &[(Topic, "delete")],
+        (["topics", _, "configs", ..], true) => &[(Topic, "alter-configs")],
+        (["topics", _, "configs", ..], false) => &[(Topic, "describe-configs")],
+        (["topics", _, "scan" | "export" | "records", ..], _) => &[(Topic, "read")],
+        (["groups", "reset"], _) => &[(Topic, "read"), (Group, "read")],
+        (["groups", "delete"], _) => &[(Group, "delete")],
+        (["configs", ..], true) => &[(Cluster, "alter-configs")],
+        (["configs", ..], false) => &[(Cluster, "describe-configs")],
+        (_, true) => &[(Cluster, "alter")],
+        (_, false) => &[(Topic, "describe"), (Group, "describe"), (Cluster, "describe")],
+    };
+    RequiredAcls { operations, topic_note: "" }
 }
 
 /// Runs code that calls the schema registry, whose client blocks.

@@ -128,6 +128,7 @@ fn digest(schema: &str, text: &str) -> String {
 pub async fn send(request: &PageRequest) -> Result<Response> {
     let topic = request.topic()?;
     let partition = request.number("partition")?.and_then(PartitionIndex::new);
+    let request = &Box::pin(with_topic_schemas(request)).await?;
     let draft = blocking(request, Draft::parse).await?;
     if request.has("preview") {
         let command = request
@@ -158,6 +159,22 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
         format!("Produced to partition {partition}{offset}"),
         format!("/topics/{topic}/records"),
     )
+}
+
+/// Fills an empty schema field with the topic's schema. Without one, that part is sent as text.
+async fn with_topic_schemas(request: &PageRequest) -> Result<PageRequest> {
+    let mut request = request.clone();
+    for (index, part) in [RecordPart::Key, RecordPart::Value].into_iter().enumerate() {
+        let [encoding, schema] = ["encoding", "schema"].map(|name| format!("{part}_{name}"));
+        if request.text(&encoding) != "schema" || request.has(&schema) {
+            continue;
+        }
+        request = match topic_schemas::detect(&request).await?.selectors[index].take() {
+            Some(selector) => request.replacing(&schema, selector),
+            None => request.replacing(&encoding, "text".to_owned()),
+        };
+    }
+    Ok(request)
 }
 
 /// Writes the record with a client of its own.

@@ -14,14 +14,16 @@ use crate::console::render;
 use crate::console::request::{PageRequest, encode};
 use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
 use crate::console::scan::query::{
-    Cursor, RecordQuery, Resolved, SELECTION, format_cursor, parse_cursor,
+    Cursor, RecordQuery, Resolved, SELECTION, WINDOW, format_cursor, parse_cursor,
 };
 use crate::console::scan::{self, Output, Purpose};
 use crate::records::csv_output::{CsvCells, CsvWriter};
 use crate::records::jsonl;
+use crate::records::offset_expr::OffsetExpr;
 use crate::records::payload::{Preview, Style};
 use crate::records::record::RecordView;
 use crate::records::terminal::Rendering;
+use crate::records::time::now_ms;
 use crate::tools::offsets::Watermarks;
 use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::scan::{ScanError, Scanner};
@@ -44,14 +46,19 @@ const TAIL_TIME_MAX: Duration = Duration::from_secs(8 * 3600);
 const EXPORT_TIME_MAX: Duration = Duration::from_secs(600);
 const TAIL_INTERVAL: Duration = Duration::from_millis(400);
 const EXPORT_CHUNK_BYTES: usize = 64 << 10;
+const CONDITION_HINT: &str = "A jq search lists every result, also false. To list only the records \
+     for which the expression is true, search in Condition.";
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
     let topic = topics::find(request).await?;
+    // The list, its exports and its command all count relative times from here.
+    let request = &request.with("now", now_ms().to_string());
     let context = json!({
         // The stream reports an invalid query, so that the form stays on the page.
         "command": RecordQuery::parse(request).ok().map(|query| query.command(request, PAGE_LEN)),
         "partitions": topic.partitions.len(),
         "selection": request.query(SELECTION),
+        "window": request.query(WINDOW),
         "formats": FORMATS,
         "selected_formats": Formats::parse(request).unwrap_or(Formats::AUTO).0,
     });
@@ -112,6 +119,8 @@ impl RowStream<'_> {
         let resolve = self.query.resolve(&self.scanner.client, &self.after);
         let Resolved { mut ranges, logs, topic_id, unavailable } =
             self.output.wait(Box::pin(resolve))??;
+        // A later page of the oldest records does not resolve the start again.
+        let window = (!is_tail && self.after.is_empty()).then(|| window_of(&topic_id, &ranges));
         let unavailable = unavailable
             .map(|error| format!("The records of unavailable partitions are missing: {error}"));
         for (tp, range) in &mut ranges {
@@ -126,11 +135,15 @@ impl RowStream<'_> {
         let mut page = Page::<Row>::new(unread.collect_map(), wanted, self.query.order);
         let started = Instant::now();
         let total = page.unread_count();
+        let mut hint = None;
         loop {
             let mut rows = Vec::new();
             while rows.len() < wanted
                 && let Some(row) = page.pop()
             {
+                if row.is_false {
+                    hint = Some(CONDITION_HINT.to_owned());
+                }
                 rows.push(row.json(self.query.formats));
             }
             wanted -= rows.len();
@@ -152,12 +165,14 @@ impl RowStream<'_> {
                 "rows": rows,
                 "gaps": gaps,
             });
+            let notes = unavailable.iter().chain(&hint).cloned();
             let event = json!({
                 "rows": render::fragment("record_rows", &context)?,
                 "scanned": total - page.unread_count(),
                 "total": total,
                 "next": (is_tail || !page.is_finished()).then(|| self.next_params(&rest)),
-                "warnings": Vec::from_iter(self.scanner.warnings().chain(unavailable.clone())),
+                "warnings": Vec::from_iter(self.scanner.warnings().chain(notes)),
+                "window": window,
                 "done": done,
                 "full": wanted == 0,
             });
@@ -212,7 +227,7 @@ impl RowStream<'_> {
         }
         let selection = Vec::from_iter(SELECTION.iter().copied().filter(|name| *name != "order"));
         let query = format!(
-            "{}&now={}&after={}&before={}",
+            "{}&now={}&starts={}&ends={}",
             self.link(&selection),
             self.query.now_ms,
             format_cursor(&cursor_of(rest, |range| range.start)),
@@ -266,6 +281,15 @@ impl RowStream<'_> {
     }
 }
 
+/// Returns the parameters with which an export gets exactly these ranges.
+fn window_of(topic_id: &str, ranges: &Ranges) -> Value {
+    json!({
+        "id": topic_id,
+        "starts": format_cursor(&cursor_of(ranges, |range| range.start)),
+        "ends": format_cursor(&cursor_of(ranges, |range| range.end)),
+    })
+}
+
 fn cursor_of(ranges: &Ranges, offset: fn(&Range<Offset>) -> Offset) -> Cursor {
     ranges.iter().map(|(tp, range)| (tp.partition.get(), offset(range).get())).collect_map()
 }
@@ -277,6 +301,8 @@ struct Row {
     key: Preview,
     value: Preview,
     is_projected: bool,
+    /// Whether the result of the expression is `false`.
+    is_false: bool,
     error: Option<ErrorPreview>,
 }
 
@@ -291,6 +317,7 @@ impl Row {
             key: Preview::of(view.key),
             value,
             is_projected: jq_results.is_some(),
+            is_false: jq_results == Some("false"),
             error: ErrorPreview::of(view.headers),
         }
     }
@@ -332,15 +359,21 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
     let file_name = format!("{}.{}", query.topic, request.text("format"));
     let mut write = move |output: &Output| {
         let mut scanner = scan::start(&console, &query, output, Purpose::Export)?;
-        let Resolved { logs, unavailable, .. } =
+        let Resolved { mut ranges, logs, unavailable, .. } =
             output.wait(Box::pin(query.resolve(&scanner.client, &Cursor::new())))??;
         if let Some(error) = unavailable {
             return Err(error.into());
         }
         // Batch headers rule out most records after a time range, without decompressing them.
-        let warnings = Warnings::default();
-        let resolve = time_range::resolve(&scanner.client, query.range(), &logs, &warnings);
-        let ranges = output.wait(Box::pin(resolve))??;
+        if matches!(query.range().to, Some(OffsetExpr::Time(_))) {
+            let warnings = Warnings::default();
+            let resolve = time_range::resolve(&scanner.client, query.range(), &logs, &warnings);
+            let by_time = output.wait(Box::pin(resolve))??;
+            for (tp, range) in &mut ranges {
+                let end = by_time.get(tp).map_or(range.start, |by_time| by_time.end);
+                range.end = range.end.min(end).max(range.start);
+            }
+        }
         // Without a byte order mark, Excel does not read CSV as UTF-8.
         let mut chunk =
             if cells == Some(CsvCells::Spreadsheet) { "\u{feff}".into() } else { Vec::new() };

@@ -3,7 +3,7 @@
 //! Both steps read the whole range, which can take longer than a handler may. They therefore run as
 //! scans that send one chunk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use axum::http::header;
@@ -23,11 +23,12 @@ use crate::records::text::count_of;
 use crate::records::time::now_ms;
 use crate::tools::copy::CLIENT_PROPERTIES;
 use crate::tools::copy::redrive::{Redrive, RedriveParams, RedriveRules};
+use crate::tools::read::scan::{ScanError, Scanner, Sink};
 use crate::tools::write::target::Subjects;
-use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::tools::{Endpoint, Reporter, Silent, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName};
 
-/// Limits the selection of records. Sending them has no limit, and continues if the tab closes.
+/// Limits the selection of records. Sending them has no limit.
 const PLAN_TIME_MAX: Duration = Duration::from_secs(600);
 const FORM_PARAMS: &[&str] =
     &["in", "q", "partition", "from", "to", "target", "again", "overwrite"];
@@ -38,6 +39,7 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
         .registry_command("topic redrive")
         .arg(request.topic()?)
         .flag("--to", request.text("target").trim());
+    let request = &request.with("now", now_ms().to_string());
     let command = match RecordQuery::parse(request) {
         Ok(query) => query.add_redrive_flags(command),
         Err(_) => command,
@@ -51,7 +53,7 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
         return render::page(request, "redrive", context);
     }
 
-    let request = request.with("now", now_ms().to_string());
+    let request = request.clone();
     let console = request.console.clone();
     let stream = move |output: &Output| {
         let warnings = Warnings::default();
@@ -79,14 +81,14 @@ fn describe(plan: &Redrive) -> Value {
     })
 }
 
-/// Sends the records that the preview counted.
+/// Sends the records that the preview counted, also if the tab closes.
 pub async fn send(request: &PageRequest) -> Result<Response> {
     let topic = request.topic()?;
     let previewed = request.required_number::<u64>("records")?;
     let owned = request.clone();
     let stream = move |output: &Output| {
         let warnings = Warnings::default();
-        let sent = with_plan(&owned, output, &warnings, &|plan, endpoint| {
+        let sent = with_plan(&owned, &output.detached(), &warnings, &|plan, endpoint| {
             check_id(owned.text("id"), plan.source())
                 .map_err(|error| error.with_line("Nothing was sent. Preview again."))?;
             if plan.records() != previewed {
@@ -171,12 +173,13 @@ fn with_plan(
     let endpoint = Endpoint { client: &client, runtime: &runtime };
 
     let mut scanner = scan::start(&request.console, &query, output, Purpose::Redrive)?;
+    let known = if query.search.is_expression() {
+        Verdicts::collect(endpoint, params.clone(), &mut scanner)?
+    } else {
+        Verdicts::default()
+    };
     let mut selects = |view: &RecordView<'_>| {
-        scanner.selects(view).map_err(|error| ToolError {
-            kind: ToolErrorKind::Cancelled,
-            message: PageError::from(error).message,
-            hint: None,
-        })
+        known.of(view).map_or_else(|| scanner.selects(view).map_err(cancelled), Ok)
     };
     let plan = Redrive::plan(endpoint, params, Some(&mut selects), warnings)?;
     if request.has("q") {
@@ -185,4 +188,48 @@ fn with_plan(
         }
     }
     use_plan(&plan, endpoint)
+}
+
+/// The result of an expression for each dead letter. A plan needs each verdict at once, and asking
+/// the expression's process about single records takes ten times as long as batches.
+#[derive(Default)]
+struct Verdicts {
+    matches: HashSet<(i32, i64)>,
+    /// The last offset of each partition that the expression has seen.
+    last_seen: HashMap<i32, i64>,
+}
+
+impl Verdicts {
+    /// Makes a plan that selects nothing, which shows the expression each record as a plan sees it.
+    fn collect(
+        endpoint: Endpoint<'_>,
+        params: RedriveParams,
+        scanner: &mut Scanner,
+    ) -> Result<Verdicts> {
+        let Verdicts { mut matches, mut last_seen } = Verdicts::default();
+        let sink: &mut Sink<'_> = &mut |view, _, _| {
+            matches.insert((view.partition, view.offset));
+            Ok(())
+        };
+        let mut examines = |view: &RecordView<'_>| {
+            last_seen.insert(view.partition, view.offset);
+            scanner.examine(view, sink).map(|()| false).map_err(cancelled)
+        };
+        Redrive::plan(endpoint, params, Some(&mut examines), &Silent)?;
+        scanner.evaluate_pending(sink)?;
+        Ok(Verdicts { matches, last_seen })
+    }
+
+    fn of(&self, view: &RecordView<'_>) -> Option<bool> {
+        let is_seen = self.last_seen.get(&view.partition).is_some_and(|last| view.offset <= *last);
+        is_seen.then(|| self.matches.contains(&(view.partition, view.offset)))
+    }
+}
+
+fn cancelled(error: ScanError) -> ToolError {
+    ToolError {
+        kind: ToolErrorKind::Cancelled,
+        message: PageError::from(error).message,
+        hint: None,
+    }
 }

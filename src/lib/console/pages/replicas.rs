@@ -1,17 +1,15 @@
 //! The live picture of a topic's partitions and replicas.
 
-use std::collections::BTreeMap;
-
 use axum::response::Response;
-use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::{cluster, topics};
-use crate::client::{Client, ClientError, PartitionInfo, TopicInfo, Topics};
+use crate::client::{ClientError, PartitionInfo, Topics};
 use crate::console::error::Result;
 use crate::console::history::ReplicaOffsets;
 use crate::console::request::PageRequest;
 use crate::console::{render, table, topology};
+use crate::tools::admin::replicas;
 use crate::types::BrokerId;
 
 pub async fn show(request: &PageRequest) -> Result<Response> {
@@ -30,8 +28,10 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
 
     // In this order, no in-sync replica appears to end before the high watermark.
     let watermarks = topology::watermarks(client, &[topic]).await;
-    let current =
-        log_ends(client, topic, partitions, Vec::from_iter(metadata.brokers.keys().copied())).await;
+    let shown = Vec::from_iter(partitions.iter().map(|partition| (topic, partition)));
+    let brokers = Vec::from_iter(metadata.brokers.keys().copied());
+    let ends = replicas::log_ends(&topology::best_effort(client), &shown, &brokers).await;
+    let current = ends.into_iter().map(|((tp, id), end)| ((tp.partition, id), end)).collect();
 
     let mut rows = Vec::new();
     for partition in partitions {
@@ -62,33 +62,6 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     render::page(request, "topic_partitions", context)
 }
 
-async fn log_ends(
-    client: &Client,
-    topic: &TopicInfo,
-    partitions: &[PartitionInfo],
-    brokers: Vec<BrokerId>,
-) -> ReplicaOffsets {
-    let admin = &topology::best_effort(client);
-    let mut requests = Vec::new();
-    for broker in brokers {
-        let tps: Vec<_> = partitions
-            .iter()
-            .filter(|partition| partition.replicas.contains(&broker))
-            .map(|held| topic.tp(held))
-            .collect();
-        if !tps.is_empty() {
-            requests.push(async move { (broker, admin.replica_log_ends(broker, &tps).await) });
-        }
-    }
-    let mut ends = BTreeMap::new();
-    for (broker, listed) in join_all(requests).await {
-        ends.extend(
-            listed.into_iter().flatten().map(|(tp, end)| ((tp.partition, broker), end.get())),
-        );
-    }
-    ends
-}
-
 fn picture(
     partition: &PartitionInfo,
     high_watermark: Option<i64>,
@@ -106,19 +79,9 @@ fn picture(
         .max()
         .unwrap_or(0);
 
-    // A logarithmic scale shows a lag of one record as well as one of millions.
-    let percent =
-        |offset: i64| (96.0 - 13.0 * ((newest - offset) as f64 + 1.0).log10()).max(2.0).round();
+    let percent = |offset: i64| replicas::percent(newest - offset);
     let replica = |key @ (_, broker): &(_, BrokerId)| {
-        let role = if partition.leader == Some(*broker) {
-            "leader"
-        } else if partition.in_sync.contains(broker) {
-            "in sync"
-        } else if current.contains_key(key) {
-            "catching up"
-        } else {
-            "offline"
-        };
+        let role = replicas::role(partition, *broker, current.get(key).copied());
         let end = last_known.get(key).copied();
         let behind =
             high_watermark.zip(end).map(|(high_watermark, end)| (high_watermark - end).max(0));

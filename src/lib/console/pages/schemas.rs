@@ -6,8 +6,10 @@ use imara_diff::{Algorithm, Diff, InternedInput};
 use serde_json::{Value, json};
 
 use super::{UNKNOWN_OUTCOME, blocking};
+use crate::client::Topics;
 use crate::console::error::{PageError, Result};
 use crate::console::request::{PageRequest, encode};
+use crate::console::topology;
 use crate::console::{render, table};
 use crate::records::command_line::quote;
 use crate::records::payload;
@@ -25,18 +27,29 @@ const SCHEMA_TYPES: [(&str, SchemaType); 3] = [
 ];
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
-    blocking(request, |request| {
+    // A registry keeps serving what it has read, but cannot register without its brokers.
+    let outage = match topology::fetch(&request.console, Topics::None).await {
+        Ok(topology) => topology.warning(),
+        Err(error) => error.is_temporary().then_some(error.message),
+    };
+    blocking(request, move |request| {
         let command = request.registry_command("schema list");
         let Some(registry) = &request.console.config.registry else {
             return render::page(request, "schemas", json!({ "command": command }));
         };
-        let mut subjects = registry.latest_versions()?;
+        let mut subjects = registry.latest_versions().map_err(|error| match &outage {
+            Some(outage) => {
+                PageError::unavailable("The cluster is unavailable", error).with_line(outage)
+            }
+            None => error.into(),
+        })?;
         subjects.retain(|latest| request.filter_matches(&latest.subject));
         let (subjects, pager) =
             table::arrange(request, subjects.iter().map(summary).collect(), subjects.len())?;
         let context = json!({
             "command": command,
             "registry": registry.url(),
+            "outdated": outage,
             "subjects": subjects,
             "pager": pager,
         });

@@ -121,6 +121,11 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
              locked out. Sign in as another user to delete it"
         )));
     }
+    if let Some(reason) =
+        request.console.config.local.as_ref().and_then(|home| home.needs_user(user))
+    {
+        return Err(PageError::conflict(reason));
+    }
     let admin = request.console.dedicated_client().await?.admin();
     let acls = Box::pin(users::orphaned_acls(&admin, user, None)).await?;
     if !request.has("confirmed") {

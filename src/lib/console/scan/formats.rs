@@ -101,6 +101,14 @@ impl Formats {
         Ok(shown.map_err(ScanError::from)?.expect("the pipeline has no filter"))
     }
 
+    /// Returns whether a key or value can fail to be decoded.
+    pub(in crate::console) fn may_decode(self, console: &Console) -> bool {
+        self.0.iter().any(|name| match *name {
+            "auto" => console.config.registry.is_some(),
+            name => !matches!(name, "raw" | "text" | "hex"),
+        })
+    }
+
     pub(in crate::console) fn styles(self) -> [Style; 2] {
         self.0.map(|name| match name {
             "text" => Style::Text,

@@ -20,7 +20,9 @@ use crate::tools::Silent;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::OwnedRecord;
 use crate::tools::read::pipeline::{Need, OnError};
-use crate::tools::read::scan::{ScanLimit, ScanParams, Scanner, for_each_view, next_records};
+use crate::tools::read::scan::{
+    ScanLimit, ScanParams, Scanner, Search, for_each_view, next_records,
+};
 use crate::tools::read::source::{Ranges, Source};
 use crate::types::{Offset, TopicName, TopicPartition};
 use query::RecordQuery;
@@ -43,6 +45,11 @@ impl Output {
     /// Blocks on a future. Fails if the browser has disconnected or the deadline has passed.
     pub fn wait<T>(&self, future: impl Future<Output = T>) -> Result<T> {
         Ok(self.limit.wait(future)?)
+    }
+
+    /// Returns an output whose waits go on after the browser has disconnected.
+    pub fn detached(&self) -> Output {
+        Output { sender: self.sender.clone(), limit: self.limit.detached() }
     }
 
     /// Blocks while the browser is slow. The HTTP server closes a connection that stalls.
@@ -93,11 +100,11 @@ pub async fn spawn(
 /// What a scan is for, which decides what it decodes and what a bad record means.
 #[derive(Clone, Copy)]
 pub enum Purpose {
-    /// Bad records are skipped with a warning.
+    /// A bad record gets a warning, and [`RecordQuery::on_error`] decides whether it is listed.
     List,
-    /// A file cannot carry a warning, so a bad record fails the scan.
+    /// A file cannot carry a warning, so a record that the list would skip fails the scan.
     Export,
-    /// Like `List`, but records are only selected.
+    /// Records are only selected, and bad ones are skipped with a warning.
     Redrive,
 }
 
@@ -109,8 +116,14 @@ pub fn start(
     purpose: Purpose,
 ) -> Result<Scanner> {
     let (search, need, on_error) = match purpose {
-        Purpose::List => (query.search.clone(), Need::Displayed, OnError::Skip),
-        Purpose::Export => (query.search.clone(), Need::Read, OnError::Fail),
+        Purpose::List if query.search == Search::All => {
+            (Search::All, Need::Displayed, query.on_error())
+        }
+        Purpose::List => (query.search.clone(), Need::Read, query.on_error()),
+        Purpose::Export if query.on_error() == OnError::Skip => {
+            (query.search.clone(), Need::Read, OnError::Fail)
+        }
+        Purpose::Export => (query.search.clone(), Need::Read, query.on_error()),
         Purpose::Redrive => (query.condition(), Need::Unused, OnError::Skip),
     };
     let params = ScanParams {

@@ -13,7 +13,7 @@ use crate::records::command_line::CommandLine;
 use crate::records::offset_expr::{
     OffsetExpr, OffsetRange, parse_offset, parse_range, parse_typed,
 };
-use crate::records::time::now_ms;
+use crate::records::time::{format_time, now_ms};
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::Order;
 use crate::tools::read::pipeline::OnError;
@@ -26,6 +26,9 @@ use crate::types::{Offset, TopicName};
 pub const SELECTION: &[&str] =
     &["in", "q", "partition", "from", "to", "order", "key_format", "value_format", "raw"];
 
+/// The parameters that fix the offsets and relative times of a selection to those of one moment.
+pub const WINDOW: &[&str] = &["id", "now", "starts", "ends"];
+
 pub struct RecordQuery {
     pub topic: TopicName,
     pub search: Search,
@@ -36,6 +39,8 @@ pub struct RecordQuery {
     /// The id that the topic must have, because the offsets of a cursor belong to it.
     pub topic_id: Option<String>,
     partition: Option<i32>,
+    /// The start and end offsets of an earlier request, which replace `from` and `to`.
+    window: [Cursor; 2],
     from: OffsetExpr,
     to: OffsetExpr,
     times: TimeFilter,
@@ -66,6 +71,12 @@ fn parse_bounds(from: &str, to: &str, now_ms: i64) -> Result<(OffsetRange, Strin
                 "invalid position '{text}': use an offset such as 120 or -50, or a time such as \
                  -1h or 2026-01-31 12:00"
             ))),
+            // A command that is run later must mean the same time.
+            Ok(position @ OffsetExpr::Time(ms))
+                if parse_offset(&argument, now_ms + 1).ok() != Some(position) =>
+            {
+                Ok((position, format!("@{}", format_time(ms))))
+            }
             Ok(position) => Ok((position, argument)),
         }
     };
@@ -157,6 +168,7 @@ impl RecordQuery {
             now_ms,
             topic_id: request.has("id").then(|| request.text("id").to_owned()),
             partition: request.number("partition")?,
+            window: [parse_cursor(request.text("starts"))?, parse_cursor(request.text("ends"))?],
             from: range.from.unwrap_or(OffsetExpr::Start),
             to: range.to.unwrap_or(OffsetExpr::End),
             range_argument,
@@ -166,6 +178,17 @@ impl RecordQuery {
     /// Returns the timestamps that the records in [`Self::resolve`] must have.
     pub fn times(&self) -> TimeFilter {
         self.times
+    }
+
+    /// Returns what the list, the export and the command do with a record that cannot be decoded.
+    /// It is skipped only if the search cannot judge it, because dead letters are often such records.
+    pub fn on_error(&self) -> OnError {
+        let reads_value = match &self.search {
+            Search::All | Search::Key(_) => false,
+            Search::Grep(argument) => argument.starts_with("v:"),
+            Search::Where(code) | Search::Jq(code) => code.contains("value"),
+        };
+        if reads_value { OnError::Skip } else { OnError::Raw }
     }
 
     pub fn range(&self) -> OffsetRange {
@@ -198,6 +221,12 @@ impl RecordQuery {
         let mut ranges = Ranges::new();
         for ((tp, resolved), (_, end)) in starts.into_iter().zip(ends) {
             let Some((log_start, log_end)) = watermarks.of(&tp) else { continue };
+            let [fixed_start, fixed_end] = self.window.each_ref().map(|cursor| {
+                let offset = cursor.get(&tp.partition.get()).copied().and_then(Offset::new);
+                offset.map(|offset| offset.clamp(log_start, log_end))
+            });
+            let resolved = fixed_start.unwrap_or(resolved);
+            let end = fixed_end.unwrap_or(end);
             let start = match after.get(&tp.partition.get()).copied().and_then(Offset::new) {
                 Some(offset) => offset.clamp(log_start, log_end),
                 // The partition is new or was unavailable, and its end has moved since.
@@ -210,8 +239,25 @@ impl RecordQuery {
         Ok(Resolved { ranges, logs: watermarks, topic_id: id_text(topic.id), unavailable })
     }
 
-    /// Returns the `klog consume` command for the list.
-    pub fn command(&self, request: &PageRequest, page_len: usize) -> CommandLine {
+    /// Returns the `klog consume` command for the list. A window needs one for each partition.
+    pub fn command(&self, request: &PageRequest, page_len: usize) -> String {
+        let [starts, ends] = &self.window;
+        let mut commands = Vec::new();
+        for (partition, start) in starts {
+            let Some(end) = ends.get(partition).filter(|end| start < *end) else { continue };
+            let command = request.registry_command("consume").arg(&self.topic);
+            let command = command.flag("-p", &partition.to_string());
+            let command =
+                self.add_search_flags(request, command.flag("-o", &format!("{start}:{end}")));
+            commands.push(self.formats.add_flags(request, command.switch("-e", true)).to_string());
+        }
+        if commands.is_empty() {
+            commands.push(self.command_for_range(request, page_len).to_string());
+        }
+        commands.join("; ")
+    }
+
+    fn command_for_range(&self, request: &PageRequest, page_len: usize) -> CommandLine {
         let mut command = request
             .registry_command("consume")
             .arg(&self.topic)
@@ -222,7 +268,7 @@ impl RecordQuery {
         {
             command = command.flag("--tail", &page_len.to_string());
         }
-        command = self.add_filter_flags(&self.search, command);
+        command = self.add_search_flags(request, command.flag("-o", &self.range_argument));
         if self.order == Order::OldestFirst {
             command = command.flag("--order", "time").flag(
                 "-c",
@@ -242,11 +288,13 @@ impl RecordQuery {
 
     /// Adds the flags with which `klog topic redrive` selects the same records.
     pub fn add_redrive_flags(&self, command: CommandLine) -> CommandLine {
-        self.add_filter_flags(&self.condition(), command)
+        let on_error = if self.search == Search::All { OnError::Fail } else { OnError::Skip };
+        self.condition().add_flags(command.flag("-o", &self.range_argument), on_error)
     }
 
-    fn add_filter_flags(&self, search: &Search, command: CommandLine) -> CommandLine {
-        search.add_flags(command.flag("-o", &self.range_argument), OnError::Skip)
+    fn add_search_flags(&self, request: &PageRequest, command: CommandLine) -> CommandLine {
+        let may_fail = self.search.is_expression() || self.formats.may_decode(&request.console);
+        self.search.add_flags(command, if may_fail { self.on_error() } else { OnError::Fail })
     }
 }
 

@@ -7,6 +7,10 @@ pub mod acls {
     };
 }
 
+pub mod balance {
+    pub use crate::tools::admin::balance::{Balance, Load, Pace, Throttles};
+}
+
 pub mod groups {
     pub use crate::tools::admin::groups::{
         DEAD, GroupState, PartitionLag, TopicReader, describe, fetch_lags, fetch_offsets, readers,
@@ -15,7 +19,8 @@ pub mod groups {
 
 pub mod health {
     pub use crate::tools::admin::health::{
-        BrokerHealth, BrokerState, Brokers, Controller, Registrations, fetch_quorum,
+        BrokerHealth, BrokerState, Brokers, Controller, Registrations, Trouble, diagnose,
+        fetch_quorum, is_full, probe_brokers,
     };
 }
 
@@ -43,7 +48,15 @@ pub mod owned_topics {
 }
 
 pub mod reassignment {
-    pub use crate::tools::admin::reassignment::{Planner, ReplicaChange};
+    pub use crate::tools::admin::reassignment::{Disks, Planner, ReplicaChange};
+}
+
+pub mod replicas {
+    pub use crate::tools::admin::replicas::{ReplicaState, describe};
+}
+
+pub mod required_acls {
+    pub use crate::tools::admin::required_acls::{ASK_ADMIN, RequiredAcls, Resource};
 }
 
 pub mod reset {

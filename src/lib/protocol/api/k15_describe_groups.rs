@@ -8,6 +8,8 @@ message! {
     DescribeGroupsRequest {
         groups: Vec<String> => 0..,
         include_authorized_operations: bool => 3..,
+        // klog's extension. Other clients do not ask, and so never see its response fields.
+        include_rebalance: bool => 5..; tag 10000,
     }
     /// The DescribeGroups response, versions 0-6.
     DescribeGroupsResponse {
@@ -24,6 +26,9 @@ message! {
         protocol_data: String => 0..,
         members: Vec<ResponseMember> => 0..,
         authorized_operations: i32 => 3..; default -2147483648,
+        generation: i32 => 5..; tag 10000,
+        rebalanced_at_ms: i64 => 5..; tag 10001,
+        rebalance_reason: String => 5..; tag 10002,
     }
     /// Part of the DescribeGroups response.
     ResponseMember {

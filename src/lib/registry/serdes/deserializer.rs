@@ -113,6 +113,8 @@ pub struct Deserializer {
     other_topics: HashMap<String, Schemas>,
     /// The number of schemas in `schemas` and `other_topics`.
     schemas_count: usize,
+    /// For each topic and id, the result of [`Deserializer::is_binary_key`].
+    foreign_ids: HashMap<String, HashMap<i32, bool>>,
     /// The last failure of the registry, and when to try again.
     outage: Option<(RegistryError, Instant)>,
 }
@@ -134,6 +136,7 @@ impl Deserializer {
             schemas: Schemas::default(),
             other_topics: HashMap::new(),
             schemas_count: 0,
+            foreign_ids: HashMap::new(),
             outage: None,
         }
     }
@@ -182,7 +185,8 @@ impl Deserializer {
             return Ok(Some((decoded, None)));
         }
 
-        let has_id = has_schema_id(bytes, header);
+        let has_id = has_schema_id(bytes, header)
+            && (header.is_some() || !self.is_binary_key(topic, bytes)?);
         let required_type = match &self.decoding {
             Decoding::Auto if has_id && self.registry.is_some() => None,
             Decoding::Auto | Decoding::Raw => return Ok(None),
@@ -204,6 +208,49 @@ impl Deserializer {
         let id = tagged.id;
         let codec = self.look_up(topic, id)?.as_ref().map_err(SerdeError::clone)?;
         decode_registered(codec, required_type, options, tagged, out).map(Some)
+    }
+
+    /// Returns whether `bytes` are a 64-bit number or a UUID that only starts like a schema id.
+    /// Without a chosen deserializer, such a key is decoded only with a schema that belongs to it.
+    fn is_binary_key(&mut self, topic: &str, bytes: &[u8]) -> Result<bool, SerdeError> {
+        let may_be_binary = self.part == RecordPart::Key && matches!(bytes.len(), 8 | 16);
+        if !may_be_binary || !self.is_auto() {
+            return Ok(false);
+        }
+        let (Some(registry), Some(Tagged { id: SchemaId::Id(id), .. })) =
+            (&self.registry, Tagged::read(bytes, None))
+        else {
+            return Ok(false);
+        };
+        if let Some(known) = self.foreign_ids.get(topic).and_then(|ids| ids.get(&id)) {
+            return Ok(*known);
+        }
+
+        let registry = registry.clone();
+        let subject = self.part.subject(topic);
+        let is_foreign = match self.look_up(topic, SchemaId::Id(id))? {
+            // If the topic's keys have a subject, a missing id is damage or a wrong registry.
+            Err(SerdeError::Data(_)) => match registry.versions(&subject, false) {
+                Err(error) if error.is_not_found() => true,
+                Err(RegistryError::Rejected { status: 403, .. }) | Ok(_) => false,
+                Err(error) => return Err(error.into()),
+            },
+            Err(_) | Ok(_) => {
+                // The name of a dead-letter topic or a mirror's copy contains the original's.
+                let is_of_others = |subject: &String| match subject.strip_suffix("-key") {
+                    Some(owner) => bytes.len() == 8 && !topic.contains(owner),
+                    None => subject.ends_with("-value"),
+                };
+                let subjects = registry.subjects_of(id, &subject)?;
+                !subjects.is_empty() && subjects.iter().all(is_of_others)
+            }
+        };
+        let ids = self.foreign_ids.entry(topic.to_owned()).or_default();
+        if ids.len() >= CACHED_SCHEMAS_MAX {
+            ids.clear();
+        }
+        ids.insert(id, is_foreign);
+        Ok(is_foreign)
     }
 
     /// Returns a hash of the registered schema that `bytes` start with, and their payload. If both are

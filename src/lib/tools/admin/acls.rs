@@ -160,6 +160,15 @@ fn reject_unmatchable(
         .hint("repeat --user for each user, or use --user '*' for all users"));
     }
 
+    // A certificate's name has commas too, between its attributes.
+    if let Some(list) = principals.iter().find(|name| name.contains(',') && !name.contains('=')) {
+        let list = list.strip_prefix(USER_PREFIX).unwrap_or(list);
+        return Err(ToolError::invalid(format!(
+            "invalid user '{list}': an ACL names only one user"
+        ))
+        .hint("repeat --user for each user"));
+    }
+
     for (_, name) in
         resources.iter().filter(|(kind, name)| *kind == ResourceKind::Topic && *name != ANY)
     {

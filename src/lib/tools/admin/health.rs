@@ -2,15 +2,36 @@
 //! tell: it lists a dead broker until a controller fences it.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 
-use crate::client::{Admin, BrokerInfo, Client, ClientError, Cluster, QuorumInfo, concurrently};
+use crate::client::{
+    Admin, BrokerInfo, Client, ClientError, Cluster, LogDirInfo, QuorumInfo, concurrently,
+};
+use crate::records::text::list_of;
+use crate::types::limits::DISK_FREE_BYTES_MIN;
 use crate::types::{BrokerId, CollectMap as _};
 
 const NO_BROKER: &str = "no broker responds";
+/// How long each step of [`diagnose`] waits.
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// A state of the cluster in which requests keep failing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// No controller responds.
+    NoController {
+        /// The brokers that the metadata lists or that have replicas, and that do not respond.
+        down: Vec<BrokerId>,
+        /// The number of all brokers.
+        all_count: usize,
+    },
+    /// These directories of these brokers are full.
+    FullDisks(Vec<(String, BrokerId)>),
+}
 
 /// Whether a controller is active.
 #[derive(Debug)]
@@ -66,6 +87,34 @@ pub enum BrokerState {
     Unreachable,
     /// The metadata does not list it, but it has replicas or is registered.
     Missing,
+}
+
+impl Trouble {
+    /// Returns whether the evidence rules out a passing state, such as a slow election.
+    pub fn is_explained(&self) -> bool {
+        match self {
+            Trouble::NoController { down, all_count } => down.len() * 2 >= *all_count,
+            Trouble::FullDisks(_) => true,
+        }
+    }
+}
+
+impl fmt::Display for Trouble {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Trouble::NoController { down, all_count } if self.is_explained() => write!(
+                f,
+                "there is no controller, because {} of {all_count} nodes are down ({})",
+                down.len(),
+                list_of(down)
+            ),
+            Trouble::NoController { .. } => write!(f, "no controller responds"),
+            Trouble::FullDisks(dirs) => {
+                let named = dirs.iter().map(|(path, id)| format!("{path} on broker {id}"));
+                write!(f, "the disk is full: {}", Vec::from_iter(named).join(", "))
+            }
+        }
+    }
 }
 
 impl Controller {
@@ -164,6 +213,46 @@ impl BrokerHealth {
         };
         Some(format!("{state}: {}", self.reason.as_deref().unwrap_or_default()))
     }
+}
+
+/// Looks for a reason why the requests of `client` fail. It uses connections of its own, because a
+/// request that waits for a controller holds up those behind it.
+pub fn diagnose(client: &Client) -> BoxFuture<'_, Option<Trouble>> {
+    Box::pin(async move {
+        let connecting = Client::connect(client.config().clone());
+        let client = tokio::time::timeout(DIAGNOSIS_TIMEOUT, connecting).await.ok()?.ok()?;
+        let known = client.cluster();
+        let (quorum, brokers) = tokio::join!(
+            fetch_quorum(&client, DIAGNOSIS_TIMEOUT),
+            probe_brokers(&client, &known, DIAGNOSIS_TIMEOUT)
+        );
+        let down = brokers.iter().filter(|(_, broker)| broker.state != BrokerState::Up);
+        let mut down = Vec::from_iter(down.map(|(id, _)| *id));
+        if down.len() == brokers.len() {
+            return None;
+        }
+        if matches!(quorum, Ok(None)) {
+            // The controller has fenced those that failed while it still had a majority.
+            let up = *brokers.keys().find(|id| !down.contains(id))?;
+            let other = Client::connect(client.config().clone()).await.ok()?;
+            let fenced = other.admin().within(DIAGNOSIS_TIMEOUT).fenced_brokers(up).await;
+            let up_count = brokers.len() - down.len();
+            down.extend(fenced.into_iter().flatten().flatten().map(|broker| broker.id));
+            down.sort();
+            down.dedup();
+            return Some(Trouble::NoController { all_count: up_count + down.len(), down });
+        }
+        let (dirs, _) = client.admin().within(DIAGNOSIS_TIMEOUT).describe_log_dirs().await.ok()?;
+        let full = Vec::from_iter(dirs.into_iter().filter(is_full).map(|it| (it.path, it.broker)));
+        (!full.is_empty()).then_some(Trouble::FullDisks(full))
+    })
+}
+
+/// Returns whether a log directory is full. A file system that reports no size is assumed to have
+/// space, as the broker does.
+pub fn is_full(dir: &LogDirInfo) -> bool {
+    dir.total_bytes > Some(0)
+        && dir.usable_bytes.is_some_and(|bytes| bytes.unsigned_abs() < DISK_FREE_BYTES_MIN)
 }
 
 /// Describes the quorum, or returns `None` if no controller responds in time. This also moves the

@@ -1,6 +1,7 @@
 //! Inspects and changes ACLs, users, groups, topics and replica assignments.
 
 pub mod acls;
+pub mod balance;
 pub mod groups;
 pub mod health;
 pub mod lag;
@@ -9,6 +10,8 @@ pub mod listeners;
 pub mod marker_lag;
 pub mod owned_topics;
 pub mod reassignment;
+pub mod replicas;
+pub mod required_acls;
 pub mod reset;
 pub mod retention;
 pub mod service;

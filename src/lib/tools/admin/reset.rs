@@ -59,6 +59,14 @@ impl ResetTarget {
         };
         match parse_offset(text, now_ms).map_err(|_| invalid())?.reject_far_future(now_ms)? {
             OffsetExpr::Stored => Err(invalid()),
+            // An absolute time may be ahead because of a clock or a time zone, but this cannot.
+            OffsetExpr::Time(_) if text.trim_start_matches('@').starts_with('+') => {
+                let past = text.replacen('+', "-", 1);
+                Err(ToolError::invalid(format!(
+                    "'{text}' is in the future, so the group would skip all records"
+                ))
+                .hint(format!("use {past} to go back, or latest to skip them")))
+            }
             OffsetExpr::AfterStart(count) => {
                 Ok(ResetTarget::Shift(i64::try_from(count).map_err(|_| invalid())?))
             }

@@ -77,6 +77,7 @@ fn key_row(key: &Key) -> String {
 
 fn default_value(key: &Key) -> String {
     let default = match key.default {
+        _ if key.name == "min.insync.replicas" => "`2`, or `1` below three replicas".to_owned(),
         None => "unset".to_owned(),
         Some("") => "empty".to_owned(),
         Some(value) if value.parse() == Ok(i64::MAX) => "no limit".to_owned(),

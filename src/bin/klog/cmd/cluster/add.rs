@@ -35,8 +35,8 @@ pub fn command() -> Subcommand {
             "The node joins the controller quorum as an observer, or as a voter if a voter was \
              removed earlier. When a cluster reaches three nodes, all three become voters, so the \
              metadata survives the loss of any one. The internal topics grow to their configured \
-             replication factor. Other partitions are not reassigned; use 'klog topic replicas' \
-             for that.",
+             replication factor. 'klog cluster balance' gives the node its share of the other \
+             partitions.",
         )
         .examples(&[("klog cluster add", "Add a node on a free port")])
         .scope(Scope::LocalCluster)
@@ -74,6 +74,7 @@ fn run(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
             out.line(format!("{id}\t{address}"))?;
         }
 
+        out.info(format!("give node {id} its share of the partitions with 'klog cluster balance'"));
         check_internal_topics(&cluster, &mut signals, out).await
     });
     added.map_err(|error| with_unset_hint(error, &home, "up -d"))

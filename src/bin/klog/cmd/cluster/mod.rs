@@ -1,6 +1,7 @@
 //! `klog cluster`: runs local clusters, injects faults and inspects any cluster.
 
 mod add;
+mod balance;
 mod corrupt;
 mod decommission;
 mod definition;
@@ -122,6 +123,7 @@ pub fn command() -> Subcommand {
             [
                 health::command(),
                 info::command(),
+                balance::command(),
                 elect::command(),
                 quorum::command(),
                 unregister::command(),

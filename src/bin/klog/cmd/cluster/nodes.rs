@@ -148,6 +148,16 @@ fn note_offline_topics(home: &Home, ids: &[BrokerId], out: Output) -> anyhow::Re
         return Ok(());
     }
     let Ok(Some(state)) = home.read() else { return Ok(()) };
+    if !state.has_majority() && !state.live_ids().is_empty() {
+        let voters = || state.nodes.iter().filter(|node| node.voter);
+        let down = voters().filter(|node| node.state() != State::Running);
+        out.info(format!(
+            "{} of {} voters are down, so there is no controller: no leader is elected and no ISR \
+             changes until a majority runs again",
+            down.count(),
+            voters().count()
+        ));
+    }
     let topics = runtime()?.block_on(stranded(&state, ids));
     let Some(first) = topics.first() else { return Ok(()) };
 

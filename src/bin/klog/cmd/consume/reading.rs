@@ -2,6 +2,7 @@
 //! `--timeout`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::IsTerminal as _;
 use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, ErrorCode, Fetched};
@@ -18,6 +19,8 @@ use crate::output::report::count_of;
 
 /// How long a member waits for an assignment before klog prints the reason.
 const NOTICE_AFTER: Duration = Duration::from_secs(5);
+/// The most partitions that a message names.
+const NAMED_MAX: usize = 12;
 const SLOW_REBALANCE_HINT: &str =
     "the rebalance may be waiting for a dead member (see 'klog group describe')";
 
@@ -32,6 +35,8 @@ pub struct Reading<'r, 'a> {
     first_ends: BTreeMap<TopicPartition, Offset>,
     unassigned_since: Instant,
     has_reported_rebalance: bool,
+    /// The partitions that the user was last told about.
+    announced: Option<BTreeSet<TopicPartition>>,
 }
 
 impl<'r, 'a> Reading<'r, 'a> {
@@ -60,6 +65,7 @@ impl<'r, 'a> Reading<'r, 'a> {
             first_ends: BTreeMap::new(),
             unassigned_since: now,
             has_reported_rebalance: false,
+            announced: None,
         })
     }
 
@@ -96,7 +102,10 @@ impl<'r, 'a> Reading<'r, 'a> {
                 ..
             } => {}
             SourceEvent::Failed { error, .. } => self.fail(error)?,
-            SourceEvent::Assigned(partitions) => self.on_assigned(&partitions).await?,
+            SourceEvent::Assigned(partitions) => {
+                self.on_assigned(&partitions).await?;
+                self.announce_assignment();
+            }
             SourceEvent::Revoked(partitions) => self.release(&partitions),
             SourceEvent::Lost(partitions) => {
                 self.membership().warn_evicted();
@@ -203,6 +212,22 @@ impl<'r, 'a> Reading<'r, 'a> {
         // Time spent fetching the committed offsets does not count towards `--timeout`.
         self.last_record = Instant::now();
         Ok(())
+    }
+
+    /// Tells a user at a terminal what the member reads, because it may stay blank.
+    fn announce_assignment(&mut self) {
+        let Some(Membership { owned, .. }) = &self.sink.membership else { return };
+        let is_watched = self.sink.out.shows_progress() && std::io::stdout().is_terminal();
+        if !is_watched || self.announced.as_ref() == Some(owned) {
+            return;
+        }
+        let named = Vec::from_iter(owned.iter().take(NAMED_MAX).map(ToString::to_string));
+        self.sink.out.info(match owned.len() - named.len() {
+            0 if named.is_empty() => "this member has no partitions".to_owned(),
+            0 => format!("this member reads {}", named.join(", ")),
+            more => format!("this member reads {} and {more} more", named.join(", ")),
+        });
+        self.announced = Some(owned.clone());
     }
 
     /// Forgets revoked or lost partitions.

@@ -4,10 +4,12 @@ use std::io::{self, IsTerminal};
 use std::time::Duration;
 
 use klog::client::{GroupKind, GroupMember, Topics};
+use klog::internal::records::time::now_ms;
 use klog::internal::tools::admin::groups::{GroupState, PartitionLag, fetch_lags};
 use klog::internal::tools::admin::lag::LagSnapshot;
 use klog::internal::tools::admin::lag_age::{LagAges, format_age};
 use klog::internal::tools::{Reporter as _, Side};
+use klog::internal::types::visible;
 
 use serde::Serialize;
 
@@ -46,6 +48,8 @@ struct GroupItem<'a> {
     protocol: &'a str,
     protocol_type: &'a str,
     coordinator: i32,
+    epoch: Option<i32>,
+    last_rebalance: Option<Rebalance<'a>>,
     lag: Option<i64>,
     lag_age_ms: Option<u64>,
     uncounted: u64,
@@ -73,6 +77,9 @@ impl<'a> GroupItem<'a> {
             protocol: &info.protocol,
             protocol_type: &info.protocol_type,
             coordinator: info.coordinator.get(),
+            epoch: info.epoch,
+            last_rebalance: (info.last_rebalance.as_ref())
+                .map(|(at, reason)| Rebalance { at_ms: at.0, reason }),
             lag: lag.value(),
             lag_age_ms: ages.highest(&group.committed, lag, lags),
             uncounted: lag.uncounted,
@@ -114,6 +121,12 @@ impl Item for GroupItem<'_> {
         };
         self.partitions.iter().map(cells).collect()
     }
+}
+
+#[derive(Serialize)]
+struct Rebalance<'a> {
+    at_ms: i64,
+    reason: &'a str,
 }
 
 #[derive(Serialize)]
@@ -190,6 +203,8 @@ pub fn command() -> Subcommand {
              says if a small lag consists only of these. Unknown lag is shown as \
              '-', as for an offset past the end of the log. On a terminal, a last table sums the \
              lag by topic and by group; --json has these sums as 'topics' and 'lag'.\n\n\
+             On a terminal and with --json, klog also shows the group's epoch, which each \
+             rebalance increases. A klog broker adds when and why the group last rebalanced.\n\n\
              AGE is how old the first unread record is, by its timestamp. It needs the Read \
              permission on the topic.\n\n\
              For a share group, COMMITTED is the start offset, and lag counts the offsets that \
@@ -272,6 +287,7 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
         // Scripts count and sum the rows of piped output.
         if io::stdout().is_terminal() {
             show_totals(&found, &lags, out)?;
+            show_rebalances(&found, out)?;
         }
     }
     explain_marker_lag(session, &Vec::from_iter(&found), &lags);
@@ -293,6 +309,19 @@ fn show_totals(groups: &[GroupState], lags: &LagSnapshot, out: Output) -> io::Re
     }
     out.line("")?;
     out.table(&["group", "topic", "lag"], &rows)
+}
+
+fn show_rebalances(groups: &[GroupState], out: Output) -> io::Result<()> {
+    for GroupState { info, .. } in groups {
+        let Some(epoch) = info.epoch else { continue };
+        let mut line = format!("group '{}' is in epoch {epoch}", info.group);
+        if let Some((at, reason)) = &info.last_rebalance {
+            let age = format_age(now_ms().saturating_sub(at.0).max(0).unsigned_abs());
+            line += &format!("; it rebalanced {age} ago because {reason}");
+        }
+        out.line(format!("\n{}", visible(&line)))?;
+    }
+    Ok(())
 }
 
 fn show_members(groups: &[GroupState], out: Output) -> anyhow::Result<()> {

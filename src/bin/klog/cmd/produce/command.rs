@@ -50,8 +50,9 @@ pub struct ProduceArgs {
     pub partition: Option<i32>,
     /// Partitioner [default: murmur2]
     ///
-    /// The default matches the Java client; kcat uses consistent_random. A compacted topic keeps
-    /// the partitioner that has placed its keys.
+    /// The default matches the Java client; kcat uses consistent_random. round-robin places keys
+    /// like the default, and sends records without one to each partition in turn. A compacted topic
+    /// keeps the partitioner that has placed its keys.
     #[arg(long, value_name = "NAME", value_parser = PARTITIONERS, hide_short_help = true)]
     pub partitioner: Option<String>,
     /// Compression: none, gzip, snappy, lz4 or zstd
@@ -278,8 +279,21 @@ pub enum InputType {
     Docker,
 }
 
-const PARTITIONERS: [&str; 6] =
-    ["murmur2", "consistent", "consistent_random", "fnv1a", "random", "sticky"];
+const PARTITIONERS: [&str; 7] =
+    ["murmur2", "consistent", "consistent_random", "fnv1a", "round-robin", "random", "sticky"];
+const FLAG_SECTIONS: &[(&str, &str)] = &[
+    ("Input", "lines whole follow generate json-lines input format delimiter encoding"),
+    (
+        "Records",
+        "key key-delimiter key-field header header-field null timestamp timestamp-field partition \
+         partitioner where map value-schema key-schema proto-path registry",
+    ),
+    ("CSV and dates", "columns skip-lines decimal-mark date-order time-zone"),
+    ("With --follow", "exclude offset exit multiline progress-topic"),
+    ("Generating and replaying", "count seed keys speed retime loop"),
+    ("Delivery", "compression acks rate txn txn-every create grow-if-empty failed report tee http"),
+    ("Guards", "allow-expired keep-expired keep-partitions allow-loss allow-ambiguous"),
+];
 const DECIMAL_MARKS: &[(&str, DecimalMark)] =
     &[("point", DecimalMark::Point), ("comma", DecimalMark::Comma)];
 const DATE_ORDERS: &[(&str, DateOrder)] =
@@ -287,6 +301,7 @@ const DATE_ORDERS: &[(&str, DateOrder)] =
 
 pub fn command() -> Subcommand {
     Subcommand::new("produce", "Produce records from stdin or files", super::run)
+        .flag_sections(FLAG_SECTIONS)
         .details(
             "Each input line becomes one record, including empty lines and a last line without a \
              newline. Records are sent as they arrive unless linger.ms is set. The topic's \

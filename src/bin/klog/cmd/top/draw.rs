@@ -12,6 +12,7 @@ use super::view::{Focus, HELP, View};
 use crate::cmd::screen::table::{NameTable, Scroll};
 use crate::cmd::screen::text::{elide, truncate};
 use crate::cmd::screen::{take_bottom, take_top};
+use crate::cmd::topic::replica_rows;
 
 pub fn draw(frame: &mut Frame<'_>, dashboard: &Dashboard, view: &View) {
     let mut area = frame.area();
@@ -39,8 +40,11 @@ pub fn draw(frame: &mut Frame<'_>, dashboard: &Dashboard, view: &View) {
 fn draw_tables(frame: &mut Frame<'_>, mut area: Rect, dashboard: &Dashboard, view: &View) {
     let nodes_area = take_top(&mut area, dashboard.nodes.len() + 2);
     // Topics get two thirds of what the nodes leave.
-    let groups_height =
-        if dashboard.groups.is_empty() { 0 } else { (usize::from(area.height) + 1) / 3 };
+    let groups_height = match view.replicas_of {
+        Some(_) => (view.replicas.len() + 2).min(usize::from(area.height) * 3 / 4),
+        None if dashboard.groups.is_empty() => 0,
+        None => (usize::from(area.height) + 1) / 3,
+    };
     let groups_area = take_bottom(&mut area, groups_height);
 
     let plain = Style::new();
@@ -72,6 +76,18 @@ fn draw_tables(frame: &mut Frame<'_>, mut area: Rect, dashboard: &Dashboard, vie
     };
     topics.draw(frame, area);
 
+    if view.replicas_of.is_some() {
+        let replicas = NameTable {
+            headers: replica_rows::HEADERS,
+            header_style: header_style(Focus::Groups),
+            rows: view.replicas.iter().map(|cells| (cells.clone(), plain)).collect(),
+            selected: None,
+            scroll: &view.groups,
+        };
+        replicas.draw(frame, groups_area);
+        return;
+    }
+
     let rows = dashboard
         .groups
         .iter()
@@ -97,7 +113,7 @@ fn key_help(view: &View) -> String {
     }
     let keys = match view.active_table() {
         Focus::Nodes => "↑ ↓ node  k kill  s start  p pause  r resume  t topics",
-        Focus::Topics => "↑ ↓ topic  Enter browse  g groups",
+        Focus::Topics => "↑ ↓ topic  Enter browse  v replicas  g groups",
         Focus::Groups => "↑ ↓ scroll  t topics",
     };
     format!("{keys}  / filter  ? help  q quit")

@@ -10,9 +10,10 @@ mod view;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use klog::client::Client;
+use klog::client::{Admin, Client, TopicInfo};
 use klog::cluster::{self, Cluster, Home};
 use klog::internal::console::sampler::{Sample, Sampler, TopicFilter};
+use klog::internal::tools::admin::replicas;
 use klog::internal::tools::read::browse::Browser;
 use klog::types::{BrokerId, TopicName};
 use tokio::sync::mpsc;
@@ -21,7 +22,7 @@ use tokio::task::JoinSet;
 use super::browse::{self, Exit};
 use super::pipeline::PipelineArgs;
 use super::screen::{self, Screen};
-use super::topic::{Missing, TopicSelector};
+use super::topic::{DETAILS_TIMEOUT, Missing, TopicSelector, replica_rows};
 use crate::args::{self, patterns};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
@@ -77,7 +78,8 @@ pub fn command() -> Subcommand {
              no committed offset. AGE is how old the oldest unread record is.\n\n\
              Press t or g to focus the topics or groups, and scroll with \
              Up, Down, PgUp, PgDn, Home and End. n returns to the nodes. Enter opens the selected \
-             topic in 'klog browse'. / filters by name, and ? lists all keys.\n\n\
+             topic in 'klog browse', and v shows its replicas as bars. / \
+             filters by name, and ? lists all keys.\n\n\
              Press q or Ctrl-C to quit. In a local cluster, select a node with Up, Down or a \
              digit, then press:\n\
              k  to kill it\np  to pause it\n\
@@ -129,7 +131,7 @@ fn run(args: TopArgs, ctx: &Context) -> anyhow::Result<()> {
         let connection = browse::Connection { config, known: session.client.cluster() };
         // A wrong registry setting matters only once a topic is opened.
         let browser = connection.browser(&ctx.quiet(), &PipelineArgs::default());
-        session.block_on(watch(sampler, interval, browser, out))
+        session.block_on(watch(&session.client, sampler, interval, browser, out))
     } else {
         session.block_on(snapshot(sampler, interval, missing, out))
     };
@@ -213,6 +215,7 @@ async fn snapshot(
 
 /// Shows the live view until the user quits.
 async fn watch(
+    client: &Client,
     sampler: Sampler,
     interval: Duration,
     browser: anyhow::Result<Browser>,
@@ -227,6 +230,7 @@ async fn watch(
     let mut tasks: JoinSet<Option<String>> = JoinSet::new();
     tasks.spawn(sample_repeatedly(sampler, interval, samples_sender).map(|()| None).boxed());
 
+    let mut replica_fetches = JoinSet::new();
     let mut before = None::<Sample>;
     let mut dashboard = Dashboard::default();
     loop {
@@ -262,8 +266,17 @@ async fn watch(
                     return Err(Failure::failed(Code::Failed, message).into());
                 };
                 dashboard = Dashboard::new(before.as_ref(), &sample);
+                let shown = view.replicas_of.as_deref().and_then(|name| sample.topics.get(name));
+                if let Some(topic) = shown
+                    && replica_fetches.is_empty()
+                {
+                    let up = sample.brokers.keys().filter(|id| !sample.unreachable.contains(id));
+                    let fetch = fetch_replicas(client.admin(), topic.info.clone(), up.copied().collect());
+                    replica_fetches.spawn(fetch.boxed());
+                }
                 before = Some(sample);
             }
+            Some(rows) = replica_fetches.join_next() => view.replicas = rows?,
             Some(done) = tasks.join_next() => {
                 if let Some(message) = done? {
                     view.message = message;
@@ -271,6 +284,15 @@ async fn watch(
             }
         }
     }
+}
+
+async fn fetch_replicas(admin: Admin, topic: TopicInfo, up: Vec<BrokerId>) -> Vec<Vec<String>> {
+    let partitions = Vec::from_iter(topic.partitions.iter().map(|partition| (&topic, partition)));
+    let mut rows = Vec::new();
+    for (tp, states) in replicas::describe(&admin.within(DETAILS_TIMEOUT), &partitions, &up).await {
+        rows.extend(states.iter().map(|state| replica_rows::cells(&tp, state)));
+    }
+    rows
 }
 
 /// Sends a sample every `interval`, until the receiver is dropped.

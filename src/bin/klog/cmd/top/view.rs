@@ -13,6 +13,7 @@ n, t, g      move the focus to nodes, topics or groups
 PgUp, PgDn   scroll by a page
 Home, End    scroll to the first or last row
 Enter        browse the records of the selected topic
+v            show or hide the replicas of the selected topic
 /            filter topics and groups by name; Enter confirms
 Esc          clear the filter
 q, Ctrl-C    quit
@@ -52,6 +53,10 @@ pub struct View {
     pub filter: String,
     pub is_editing_filter: bool,
     pub shows_help: bool,
+    /// The topic whose replicas are shown in place of the groups.
+    pub replicas_of: Option<String>,
+    /// The rows of that table.
+    pub replicas: Vec<Vec<String>>,
 }
 
 impl View {
@@ -128,6 +133,7 @@ impl View {
                 self.groups.set_first(0);
             }
             KeyCode::Char('?') => self.shows_help = true,
+            KeyCode::Char('v') => self.toggle_replicas(dashboard),
             KeyCode::Char('n') => self.focus = Focus::Nodes,
             KeyCode::Char('t') => self.focus = Focus::Topics,
             KeyCode::Char('g') => self.focus = Focus::Groups,
@@ -139,6 +145,14 @@ impl View {
             }
         }
         true
+    }
+
+    /// Without a selection it shows the first topic, so that the keys can still act on nodes.
+    fn toggle_replicas(&mut self, dashboard: &Dashboard) {
+        let selected = self.selected_topic(dashboard).map(|(_, topic)| topic);
+        let name = selected.or(self.shown_topics(dashboard).next()).map(|topic| topic.name.clone());
+        self.replicas_of = name.filter(|name| self.replicas_of.as_ref() != Some(name));
+        self.replicas.clear();
     }
 
     fn move_topic_selection(&mut self, key: KeyCode, dashboard: &Dashboard) {

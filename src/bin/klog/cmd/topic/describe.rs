@@ -1,22 +1,28 @@
 //! `klog topic describe`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, IsTerminal as _};
 
 use klog::client::{
-    ClientError, ConfigEntry, ConfigResource, ConfigSource, Isolation, ListedOffset, OffsetSpec,
-    PartitionInfo, TopicInfo,
+    ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource, Isolation, ListedOffset,
+    OffsetSpec, PartitionInfo, TopicInfo,
 };
 use klog::internal::tools::admin::groups::{self, TopicReader};
+use klog::internal::tools::admin::health::{
+    BrokerHealth, BrokerState, Trouble, diagnose, probe_brokers,
+};
+use klog::internal::tools::admin::replicas::{self, ReplicaState};
 use klog::internal::types::CollectMap as _;
-use klog::types::{BrokerId, TopicPartition};
+use klog::types::{BrokerId, PartitionIndex, TopicPartition};
 use serde::Serialize;
 
 use super::reassignments::Reassignments;
-use super::{DETAILS_TIMEOUT, TopicSelector};
+use super::{DETAILS_TIMEOUT, TopicSelector, replica_rows};
 use crate::cmd::config_entry::{ConfigRow, display_value, source_name};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::{self, FAILED, SilentExit};
+use crate::error::hints::Hint;
+use crate::error::{self, Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::keys::NameKey;
 use crate::output::report::{Item, Report, Row, list_of, or_dash};
@@ -46,6 +52,12 @@ struct DescribeArgs {
     /// there.
     #[arg(long)]
     groups: bool,
+    /// Show each replica's log end and lag, beside the high watermark
+    ///
+    /// Consumers can read up to the high watermark, which all in-sync replicas have reached. LAG is
+    /// how far a replica ends before the longest one.
+    #[arg(long)]
+    replicas: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -83,13 +95,16 @@ impl Item for TopicItem<'_> {
 
     fn rows(&self) -> Vec<Vec<String>> {
         let cells = |state: &PartitionState| {
+            let marked = |id: &i32| {
+                if state.unreachable.contains(id) { format!("{id}?") } else { id.to_string() }
+            };
             vec![
                 self.name.to_owned(),
                 state.partition.to_string(),
-                or_dash(state.leader),
+                or_dash(state.leader.as_ref().map(marked)),
                 or_dash(state.leader_epoch),
                 list_of(&state.replicas),
-                list_of(&state.isr),
+                list_of(state.isr.iter().map(marked)),
                 list_of(&state.offline),
                 or_dash(state.start),
                 or_dash(state.end),
@@ -108,9 +123,13 @@ struct PartitionState {
     replicas: Vec<i32>,
     isr: Vec<i32>,
     offline: Vec<i32>,
+    /// The replicas whose broker the metadata lists, but that do not respond.
+    unreachable: Vec<i32>,
     start: Option<i64>,
     end: Option<i64>,
     stable: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    replica_states: Option<Vec<ReplicaState>>,
 }
 
 /// A group that reads a topic.
@@ -158,11 +177,18 @@ impl Row for ReaderRow<'_> {
 
 pub fn command() -> Subcommand {
     Subcommand::new("describe", "Show partitions, leaders, replicas, ISR, offsets and configs", run)
-        .details("Configs that have Kafka's default value are shown only with -v.")
-        .examples(&[(
-            "klog topic describe --health under-replicated",
-            "Show the under-replicated partitions of all topics",
-        )])
+        .details(
+            "Configs that have Kafka's default value are shown only with -v. A question mark \
+             follows a broker that does not respond. If there is also no controller, the leaders \
+             and ISRs are outdated, and the command exits with 1.",
+        )
+        .examples(&[
+            ("klog topic describe orders --replicas", "Show how far each replica has come"),
+            (
+                "klog topic describe --health under-replicated",
+                "Show the under-replicated partitions of all topics",
+            ),
+        ])
         .acls(&[
             (Resource::Topic, "describe describe-configs"),
             (Resource::Group, "describe"),
@@ -181,7 +207,9 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
     let (topics, missing) = selector.find(&session, internal)?;
 
     let (configs, errors) = configs(&session, &topics)?;
-    let mut partitions = partition_states(&session, &topics, &configs, health)?;
+    let brokers = probe_replicas(&session, &topics);
+    let mut partitions = partition_states(&session, &topics, &configs, &brokers, &args)?;
+    let replica_table = replica_table(&topics, &partitions);
     let shown: Vec<&TopicInfo> = topics
         .iter()
         .filter(|topic| health.is_none() || partitions.contains_key(topic.name.as_str()))
@@ -222,9 +250,16 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
             None => out.warn(failure.message),
         }
     }
-    let outcome = report.finish();
+    let outcome = if args.replicas && !out.json {
+        // Scripts split the columns, and need no bars.
+        let width = replica_rows::HEADERS.len() - usize::from(!io::stdout().is_terminal());
+        let rows = Vec::from_iter(replica_table.iter().map(|row| row[..width].to_vec()));
+        report.finish_with(&replica_rows::HEADERS[..width], &rows)
+    } else {
+        report.finish()
+    };
 
-    if !out.json && health.is_none() {
+    if !out.json && health.is_none() && !args.replicas {
         show_configs(&topics, &configs, out)?;
     }
     if !out.json
@@ -234,8 +269,57 @@ fn run(args: DescribeArgs, ctx: &Context) -> anyhow::Result<()> {
         out.line("")?;
         out.print_rows(readers.iter().map(ReaderRow::of))?;
     }
+    let is_current = report_unreachable(&session, &brokers);
     outcome?;
-    if has_all_groups { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+    if has_all_groups && is_current { Ok(()) } else { Err(SilentExit(FAILED).into()) }
+}
+
+/// Probes the listed brokers that have a replica of `topics`.
+fn probe_replicas(session: &Session, topics: &[TopicInfo]) -> BTreeMap<BrokerId, BrokerHealth> {
+    let mut cluster = Cluster::default();
+    let known = session.client.cluster();
+    let ids = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.replicas);
+    for id in BTreeSet::from_iter(ids) {
+        cluster.brokers.extend(known.brokers.get(id).map(|broker| (*id, broker.clone())));
+    }
+    session.block_on(probe_brokers(&session.client, &cluster, DETAILS_TIMEOUT))
+}
+
+/// Says why brokers are marked. Returns false if no controller can correct the metadata.
+fn report_unreachable(session: &Session, brokers: &BTreeMap<BrokerId, BrokerHealth>) -> bool {
+    let out = session.out;
+    let mut is_any_down = false;
+    for (id, broker) in brokers {
+        if let Some(problem) = broker.problem() {
+            out.warn(format!("broker {id} is {problem}"));
+            is_any_down = true;
+        }
+    }
+    if !is_any_down {
+        return true;
+    }
+    match session.block_on(diagnose(&session.client)) {
+        Some(trouble @ Trouble::NoController { .. }) if trouble.is_explained() => {
+            let text = format!("{trouble}, so the leaders and ISRs are outdated");
+            out.error(&Failure::failed(Code::NoController, text).hint(Hint::NoController));
+            false
+        }
+        Some(_) | None => true,
+    }
+}
+
+fn replica_table(topics: &[TopicInfo], states: &ByTopic<Vec<PartitionState>>) -> Vec<Vec<String>> {
+    let mut rows = Vec::new();
+    for topic in topics {
+        for state in states.get(topic.name.as_str()).into_iter().flatten() {
+            let Some(partition) = PartitionIndex::new(state.partition) else { continue };
+            let tp = TopicPartition { topic: topic.name.clone(), partition };
+            rows.extend(
+                state.replica_states.iter().flatten().map(|it| replica_rows::cells(&tp, it)),
+            );
+        }
+    }
+    rows
 }
 
 /// Fetches the offsets of all partitions, and returns the partitions that `health` selects.
@@ -243,8 +327,11 @@ fn partition_states(
     session: &Session,
     topics: &[TopicInfo],
     configs: &ByTopic<Vec<ConfigEntry>>,
-    health: Option<Health>,
+    brokers: &BTreeMap<BrokerId, BrokerHealth>,
+    args: &DescribeArgs,
 ) -> Result<ByTopic<Vec<PartitionState>>, ClientError> {
+    let health = args.health;
+    let is_down = |id: &BrokerId| brokers.get(id).is_some_and(|it| it.state != BrokerState::Up);
     let reassignments = if health == Some(Health::UnderReplicated) {
         Reassignments::fetch(session, topics, DETAILS_TIMEOUT)
     } else {
@@ -254,8 +341,8 @@ fn partition_states(
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)))
         .collect();
-    let tps: Vec<TopicPartition> =
-        partitions.iter().map(|(topic, partition)| topic.tp(partition)).collect();
+    let reachable = partitions.iter().filter(|(_, it)| !it.leader.as_ref().is_some_and(is_down));
+    let tps = Vec::from_iter(reachable.map(|(topic, partition)| topic.tp(partition)));
     let (starts, ends, stable) = session.block_on(async {
         tokio::try_join!(
             offsets(session, &tps, OffsetSpec::Earliest, Isolation::ReadUncommitted),
@@ -264,8 +351,16 @@ fn partition_states(
         )
     })?;
 
+    let mut replica_states = BTreeMap::new();
+    if args.replicas {
+        let up = Vec::from_iter(brokers.keys().copied().filter(|id| !is_down(id)));
+        let admin = session.client.admin().within(DETAILS_TIMEOUT);
+        replica_states = session.block_on(replicas::describe(&admin, &partitions, &up));
+    }
+
     let mut states: ByTopic<Vec<PartitionState>> = ByTopic::new();
-    for ((topic, partition), tp) in partitions.into_iter().zip(&tps) {
+    for (topic, partition) in partitions {
+        let tp = &topic.tp(partition);
         if let Some(health) = health {
             let catching_up = reassignments.catching_up_count(topic, partition);
             if !is_unhealthy(health, partition, catching_up, configs.get(topic.name.as_str())) {
@@ -281,9 +376,11 @@ fn partition_states(
             replicas: ids(&partition.replicas),
             isr: ids(&partition.in_sync),
             offline: ids(&partition.offline),
+            unreachable: ids(&Vec::from_iter(partition.replicas.iter().copied().filter(is_down))),
             start: at(&starts),
             end: at(&ends),
             stable: at(&stable),
+            replica_states: replica_states.remove(tp),
         });
     }
     Ok(states)

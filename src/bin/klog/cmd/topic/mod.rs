@@ -15,6 +15,7 @@ mod maintain;
 mod offsets;
 mod reassignments;
 mod redrive;
+pub mod replica_rows;
 mod replicas;
 pub mod selector;
 mod trim;
@@ -29,6 +30,7 @@ use klog::internal::tools::admin::state_topics;
 use klog::types::TopicName;
 
 pub use self::reassignments::Reassignments;
+pub use self::replicas::{ChangeKey, parse_brokers};
 pub use self::selector::{Missing, TopicSelector, check_patterns, leave_out_spared};
 use crate::args::ConfirmArgs;
 use crate::command::{Names, Scope, Subcommand};
@@ -36,7 +38,7 @@ use crate::error::Failure;
 use crate::session::Session;
 
 /// The timeout for requests that only add detail to the output. A missing value is shown as `-`.
-const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
+pub const DETAILS_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub fn command() -> Subcommand {
     Subcommand::group("topic", "Create, inspect, alter and delete topics")

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use klog::client::{ClientError, PartitionInfo, Reassignment, TopicInfo, Topics};
 use klog::internal::tools::CancellationToken;
-use klog::internal::tools::admin::reassignment::{Planner, ReplicaChange};
+use klog::internal::tools::admin::reassignment::{Disks, Planner, ReplicaChange};
 use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
 
-use super::TopicSelector;
+use super::{DETAILS_TIMEOUT, TopicSelector};
 use crate::args::{self, Assignment, ConfirmArgs, InvalidValue, Partitions};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
@@ -42,7 +42,7 @@ struct ReplicasArgs {
     /// New replication factor
     #[arg(short, long, value_name = "N", value_parser = parse_replication_factor)]
     replicas: Option<usize>,
-    /// Place replicas only on these brokers, e.g. 1,2,3
+    /// Spread the replicas evenly over these brokers, e.g. 1,2,3
     #[arg(long, value_name = "IDS", value_parser = parse_brokers)]
     on: Option<BrokerIds>,
     /// Manual replica assignment, e.g. 1:2,2:3
@@ -77,7 +77,7 @@ enum Action {
 }
 
 #[derive(Serialize)]
-struct ChangeKey {
+pub struct ChangeKey {
     #[serde(flatten)]
     tp: PartitionKey,
     from: Vec<i32>,
@@ -85,7 +85,7 @@ struct ChangeKey {
 }
 
 impl ChangeKey {
-    fn of(change: &ReplicaChange) -> Self {
+    pub fn of(change: &ReplicaChange) -> Self {
         let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.get()).collect();
         ChangeKey { tp: PartitionKey::of(&change.tp), from: ids(&change.from), to: ids(&change.to) }
     }
@@ -123,7 +123,8 @@ pub fn command() -> Subcommand {
         .details(
             "Without -r, --on, --assign or --cancel, lists the reassignments in progress.\n\n\
              Existing replicas stay in place if possible, and new ones go to the brokers with the \
-             fewest replicas. The command waits for the reassignments to finish. After --timeout \
+             fewest replicas. --on also moves replicas until the brokers have equal shares, as \
+             'klog cluster balance' does for all topics. The command waits for the reassignments to finish. After --timeout \
              it reports which brokers it is waiting for, and the reassignments continue in the \
              background.",
         )
@@ -196,7 +197,7 @@ fn parse_replication_factor(text: &str) -> Result<usize, Box<dyn std::error::Err
     }
 }
 
-fn parse_brokers(list: &str) -> Result<BrokerIds, InvalidValue> {
+pub fn parse_brokers(list: &str) -> Result<BrokerIds, InvalidValue> {
     let ids: Option<BrokerIds> =
         list.split(',').map(|id| id.trim().parse().ok().and_then(BrokerId::new)).collect();
     ids.ok_or_else(|| InvalidValue::new("expected broker ids").hint("use a list such as 1,2,3"))
@@ -213,29 +214,35 @@ fn plan_topics(
 ) -> anyhow::Result<Vec<ReplicaChange>> {
     let admin = session.client.admin();
     let (cluster, moving) = session.block_on(admin.after_reassignments())?;
-    let cordoned = match action {
-        Action::Spread { .. } => {
-            session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()))
-        }
-        Action::Show | Action::Cancel | Action::Assign(_) => BTreeSet::new(),
-    };
+    let mut cordoned = BTreeSet::new();
+    let mut disks = Disks::default();
+    if matches!(action, Action::Spread { .. }) {
+        cordoned = session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
+        let (dirs, _) = session.block_on(admin.within(DETAILS_TIMEOUT).describe_log_dirs())?;
+        disks = Disks::new(&dirs);
+    }
 
-    let moving = by_partition(&moving);
-    let mut planner = Planner::new(&cluster, &cordoned);
-    let mut changes = Vec::new();
+    let mut planner = Planner::new(&cluster, &cordoned).with_disks(disks);
+    let mut planned = Vec::new();
     for topic in topics {
         let topic = cluster.topics.get(&topic.name).unwrap_or(topic);
-        for change in plan(&mut planner, topic, action, wanted)? {
-            match moving.get(&change.tp) {
-                Some(moving) => changes.push(ReplicaChange { from: moving.origin(), ..change }),
-                None if change.from == change.to => report.add(ChangeRow::new(&change, "as it is")),
-                None => changes.push(change),
-            }
+        planned.extend(plan(&mut planner, topic, action, wanted)?);
+    }
+    if let Action::Spread { on, .. } = action {
+        planner.even_out(&mut planned, on);
+    }
+
+    let moving = by_partition(&moving);
+    let mut changes = Vec::new();
+    for change in planned {
+        match moving.get(&change.tp) {
+            Some(moving) => changes.push(ReplicaChange { from: moving.origin(), ..change }),
+            None if change.from == change.to => report.add(ChangeRow::new(&change, "as it is")),
+            None => changes.push(change),
         }
     }
 
-    let added =
-        changes.iter().flat_map(|change| change.to.iter().filter(|id| !change.from.contains(id)));
+    let added = changes.iter().flat_map(ReplicaChange::added);
     let unavailable: BTreeSet<_> = added.filter(|id| !cluster.brokers.contains_key(id)).collect();
     for id in unavailable {
         session.out.warn(format!(

@@ -236,6 +236,10 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         let fetch = users::orphaned_acls(&admin, user, only);
         acls.push(if args.keep_acls { Vec::new() } else { session.block_on(fetch)? });
     }
+    let local = session.local_cluster();
+    if let Some(reason) = users.iter().find_map(|user| local.as_ref()?.needs_user(user)) {
+        return Err(Failure::failed(Code::LockedOut, reason).into());
+    }
     let own = own_user(&session);
     if let Some((user, _)) = users
         .iter()

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
@@ -211,6 +212,7 @@ fn next_step(
         // With acks=0, closing the connection is the only way to make the client refresh its
         // metadata.
         Acks::None if progress.has_failed() => {
+            progress.count_failures(cx);
             responder.record(cx, || progress.response.first_error_code());
             Err(Close)
         }
@@ -338,10 +340,18 @@ impl Progress {
         self.results().any(|result| result.error_code != ErrorCode::None.code())
     }
 
+    fn count_failures(&self, cx: &Context) {
+        let Some(metrics) = &cx.node.request_metrics else { return };
+        for result in self.results() {
+            metrics.produced(result.error_code.into());
+        }
+    }
+
     /// Returns the response, with the endpoints of the leaders that it names (KIP-951).
     fn into_response(mut self, cx: &Context) -> ProduceResponse {
         self.fail_stored_batches();
         if self.has_failed() {
+            self.count_failures(cx);
             let leaders = self
                 .results()
                 .filter_map(|result| BrokerId::new(result.current_leader.leader_id))
@@ -716,7 +726,10 @@ fn store(
     };
 
     match written {
-        Ok(written) => Ok((Arc::clone(partition), written)),
+        Ok(written) => {
+            partition.produced_bytes.fetch_add(batch.bytes.len() as u64, Ordering::Relaxed);
+            Ok((Arc::clone(partition), written))
+        }
         Err(WriteError::Append(AppendError::NoTransaction { .. })) => {
             Err(NotWritten::NeedsVerification(Arc::clone(partition), Box::new(batch)))
         }

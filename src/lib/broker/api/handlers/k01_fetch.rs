@@ -9,6 +9,7 @@ pub(super) mod response;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::broker::api::authorization::AclResource;
@@ -830,8 +831,24 @@ impl Fetch {
     }
 
     /// Builds the response from the last attempt, and updates the session.
+    fn count_consumed(&self, attempt: &ReadAttempt) {
+        if self.cx.node.request_metrics.is_none() || matches!(self.reader, Reader::Replica(_)) {
+            return;
+        }
+        let table = self.cx.node.partitions.table();
+        for ((topic, requested), result) in self.context.wanted.iter().zip(&attempt.results) {
+            if let PartitionResult::Read(fetched, _) = result
+                && let Some(slice) = &fetched.slice
+                && let Ok(partition) = self.find(&table, topic, requested.partition)
+            {
+                partition.consumed_bytes.fetch_add(slice.bytes_len as u64, Ordering::Relaxed);
+            }
+        }
+    }
+
     fn into_response(self, attempt: ReadAttempt) -> WithRecords<FetchResponse> {
         self.charge_throttle(attempt.throttled_len);
+        self.count_consumed(&attempt);
 
         let FetchContext { kind, wanted: partitions, round } = self.context;
         let round = round.map(|round| {

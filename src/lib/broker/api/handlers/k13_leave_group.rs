@@ -30,6 +30,7 @@ pub async fn handle(cx: &Context, version: i16, request: LeaveGroupRequest) -> L
     let leaving = members.iter().map(|one| LeavingMember {
         member: member(&one.member_id),
         instance: one.group_instance_id.as_deref().map(InstanceId::new),
+        reason: one.reason.clone(),
     });
     let group = request.group_id;
     let leaving = leaving.collect();

@@ -4,6 +4,7 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::coordinator::group::{
     ClassicGroupDescription, DescribedMember, GroupError, GroupState, Groups, InstanceId,
+    Rebalances,
 };
 use crate::broker::to_wire;
 use crate::protocol::api::k15_describe_groups::{
@@ -42,7 +43,7 @@ pub async fn handle(
         let describe = |groups: &Groups| {
             groups.describe(&group_id).ok_or_else(|| groups.describe_consumers(&group_id).is_some())
         };
-        let described = match cx.node.group_service.read_group(&group_id, describe).await {
+        let mut described = match cx.node.group_service.read_group(&group_id, describe).await {
             Ok(Ok(described)) => known(group_id, described),
             Ok(Err(is_consumer_group)) => missing(version, group_id, is_consumer_group),
             Err(unavailable) => ResponseGroup {
@@ -51,9 +52,26 @@ pub async fn handle(
                 ..ResponseGroup::default()
             },
         };
+        if request.include_rebalance {
+            add_rebalance(cx, &mut described).await;
+        }
         groups.push(ResponseGroup { authorized_operations: operations, ..described });
     }
     DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }
+}
+
+/// Adds klog's own fields. A consumer group gets them too, although this API cannot describe it.
+async fn add_rebalance(cx: &Context, described: &mut ResponseGroup) {
+    let id = &described.group_id;
+    let read = |groups: &Groups| (groups.generation(id), groups.rebalances(id).cloned());
+    let Ok((generation, rebalances)) = cx.node.group_service.read_group(id, read).await else {
+        return;
+    };
+    described.generation = generation.map_or(0, |generation| generation.get());
+    if let Some(Rebalances { last_at: Some(at), reason, .. }) = rebalances {
+        described.rebalanced_at_ms = at.0;
+        described.rebalance_reason = reason;
+    }
 }
 
 fn known(group_id: String, described: ClassicGroupDescription) -> ResponseGroup {

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 
 use crate::broker::api::context::Context;
 use crate::broker::controller::{ClusterImage, Resource};
-use crate::config::{Entry, Layers, Scope, Settings, Source, keys, unimplemented};
+use crate::config::{Entry, Layers, Scope, Settings, Source, key, keys, unimplemented};
 use crate::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig,
     ResponseResult, ResponseSynonym,
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
-use crate::types::TopicName;
 use crate::types::limits::DESCRIBED_RESOURCES_MAX;
+use crate::types::{TopicName, default_min_isr};
 
 use super::configs::{
     Failure, SOURCE_OF_LOGGERS, authorize, broker_named, kind, source_number, topic_entries,
@@ -145,9 +145,15 @@ fn describe_broker(
         .map(|key| layers.broker_entry(key))
         .filter(|entry| entry.source != Source::Default);
     let factor = image.default_replication_factor();
+    let configured =
+        key(Scope::Broker, "default.replication.factor").map(|key| layers.broker_entry(key));
+    let configured = configured.filter(|entry| entry.source != Source::Default);
+    let in_effect = configured.and_then(|entry| entry.value?.parse().ok()).unwrap_or(factor);
+    let min_isr = default_min_isr(in_effect.unsigned_abs().into());
     keys(Scope::Broker)
         .map(|key| layers.broker_entry(key))
         .map(|entry| entry.with_default("default.replication.factor", factor))
+        .map(|entry| entry.with_default("min.insync.replicas", min_isr))
         .chain(ignored)
         .map(|entry| to_response(entry, options))
         .collect()

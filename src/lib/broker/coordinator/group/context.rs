@@ -7,6 +7,7 @@ use super::event::{
     AppendId, Effect, EndTransaction, Expulsion, GroupCoordinatorConfig, MemberId, Now, Reply,
     Ticket,
 };
+use super::history::History;
 use super::record::Record;
 use super::timers::Timers;
 use crate::types::{GroupId, limits};
@@ -18,6 +19,7 @@ pub(super) struct StepContext<'a> {
     pub(super) cluster: &'a ClusterView,
     pub(super) timers: &'a mut Timers,
     pub(super) appends: &'a mut Appends,
+    pub(super) history: &'a mut History,
     pub(super) out: &'a mut Vec<Effect>,
 }
 
@@ -29,7 +31,26 @@ impl StepContext<'_> {
 
     /// Reports that a member is being removed without having asked to leave.
     pub(super) fn report_expulsion(&mut self, group: &GroupId, member: &MemberId, why: Expulsion) {
+        let how = match why {
+            Expulsion::Silent => "was removed: it sent no heartbeat within its session timeout",
+            Expulsion::Late => "was removed: it did not respond within max.poll.interval.ms",
+        };
+        self.history.on_leave(group, member, how, self.now.wall);
         self.out.push(Effect::Expelled(group.clone(), member.clone(), why));
+    }
+
+    /// Notes a member that joins as the cause of the next rebalance.
+    pub(super) fn note_join(&mut self, group: &GroupId, member: &MemberId, how: &str) {
+        self.history.on_join(group, member, how, self.now.wall);
+    }
+
+    /// Notes a member that leaves as the cause of the next rebalance. `reason` is the client's.
+    pub(super) fn note_leave(&mut self, group: &GroupId, member: &MemberId, reason: Option<&str>) {
+        let how = match reason {
+            None | Some("") => "left".to_owned(),
+            Some(reason) => format!("left: {reason}"),
+        };
+        self.history.on_leave(group, member, &how, self.now.wall);
     }
 
     /// Appends records atomically. `completion` runs when they commit or fail.
@@ -52,9 +73,25 @@ impl StepContext<'_> {
         completion: Completion,
     ) -> AppendId {
         assert!(!records.is_empty(), "an append holds something");
+        self.note_epochs(&records);
         let id = self.appends.push(records.clone(), completion, None);
         self.out.push(Effect::Append(id, records));
         id
+    }
+
+    fn note_epochs(&mut self, records: &[Record]) {
+        for record in records {
+            let epoch = match record {
+                Record::Group(_, state) => state.as_ref().map(|state| state.generation),
+                Record::Targets(_, targets) => targets.as_ref().map(|targets| targets.epoch),
+                Record::Offset(..)
+                | Record::Consumers(..)
+                | Record::Consumer(..)
+                | Record::Target(..)
+                | Record::Current(..) => continue,
+            };
+            self.history.on_epoch(record.group(), epoch, self.now.wall);
+        }
     }
 
     /// Appends records that take effect when the producer's transaction commits.

@@ -302,6 +302,8 @@ pub struct LeavingMember {
     pub member: Option<MemberId>,
     /// The instance id of a static member.
     pub instance: Option<InstanceId>,
+    /// Why it leaves, in the client's words (KIP-800).
+    pub reason: Option<String>,
 }
 
 /// A request to commit offsets.

@@ -11,9 +11,10 @@ use super::consumer::{ConsumerGroupDescription, ConsumerHeartbeat};
 use super::context::StepContext;
 use super::event::{
     AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, Effect, EndTransaction, Event,
-    GroupCoordinatorConfig, GroupError, GroupListing, Join, LeavingMember, MemberId, MemberRef,
-    Now, Reply, Sync, Ticket,
+    Generation, GroupCoordinatorConfig, GroupError, GroupListing, Join, LeavingMember, MemberId,
+    MemberRef, Now, Reply, Sync, Ticket,
 };
+use super::history::{History, Rebalances};
 use super::join::reject_join;
 use super::offsets::Committed;
 use super::record::Record;
@@ -35,6 +36,7 @@ pub struct Groups {
     groups: BTreeMap<GroupId, Group>,
     timers: Timers,
     appends: Appends,
+    history: History,
     /// For each producer, the groups that have offsets in its open transaction.
     in_transactions: BTreeMap<i64, BTreeSet<GroupId>>,
 }
@@ -49,6 +51,7 @@ impl Groups {
             groups: BTreeMap::new(),
             timers: Timers::default(),
             appends: Appends::default(),
+            history: History::default(),
             in_transactions: BTreeMap::new(),
         }
     }
@@ -236,6 +239,16 @@ impl Groups {
         Some(consumers.describe(&self.config.assignors, &self.cluster))
     }
 
+    /// Returns the generation of a classic group.
+    pub fn generation(&self, group: &str) -> Option<Generation> {
+        self.groups.get(group).map(|group| group.generation)
+    }
+
+    /// Returns the rebalances of a group since this coordinator has loaded it.
+    pub fn rebalances(&self, group: &str) -> Option<&Rebalances> {
+        self.history.of(group)
+    }
+
     /// Validates an offset fetch. A member of a consumer group must use its current epoch.
     pub fn may_fetch(&self, member_ref: &MemberRef) -> Result<(), GroupError> {
         let consumers =
@@ -292,6 +305,7 @@ impl Groups {
             cluster: &self.cluster,
             timers: &mut self.timers,
             appends: &mut self.appends,
+            history: &mut self.history,
             out,
         };
         (&mut self.groups, cx)

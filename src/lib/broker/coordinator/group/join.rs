@@ -155,7 +155,14 @@ impl Group {
             Phase::Stable if is_unchanged && !self.is_leader(&member) => {
                 self.reply_with_current_generation(cx, ticket, member)
             }
-            Phase::Completing | Phase::Stable => self.rejoin(cx, ticket, &member, &join),
+            Phase::Completing | Phase::Stable => {
+                cx.note_join(
+                    &self.id,
+                    &member,
+                    "rejoined to change its subscription or partitions",
+                );
+                self.rejoin(cx, ticket, &member, &join)
+            }
             Phase::Empty | Phase::Dead => {
                 reject_join(cx, ticket, Some(member), GroupError::UnknownMember)
             }
@@ -163,6 +170,7 @@ impl Group {
     }
 
     fn add_member(&mut self, cx: &mut StepContext<'_>, ticket: Ticket, id: MemberId, join: Join) {
+        cx.note_join(&self.id, &id, "joined");
         self.remove_pending_member(cx, &id);
         if let Phase::Preparing { initial: Some(initial) } = &mut self.phase {
             initial.has_new_members = true;

@@ -49,6 +49,9 @@ impl Group {
             (Some(pending), _) if self.pending_members.contains_key(&pending) => pending,
             (Some(member), instance) => self.check_member(Some(&member), instance.as_ref())?,
         };
+        if self.members.get(&id).is_some() {
+            cx.note_leave(&self.id, &id, leaving.reason.as_deref());
+        }
         if let Some(ticket) = self.members.take_join(&id) {
             reject_join(cx, ticket, None, GroupError::UnknownMember);
         }

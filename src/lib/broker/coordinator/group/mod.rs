@@ -35,6 +35,7 @@ mod consumer;
 mod appends;
 mod codec;
 mod context;
+mod history;
 mod offsets;
 mod record;
 mod staged;
@@ -58,5 +59,6 @@ pub use event::{
     Now, OffsetToCommit, Protocol, Reply, Sync, Ticket,
 };
 pub use groups::Groups;
+pub use history::Rebalances;
 pub use offsets::Committed;
 pub use record::{GroupRecord, Record};

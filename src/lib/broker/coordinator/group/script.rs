@@ -174,6 +174,7 @@ impl Harness {
                 let leaving = words.0.iter().skip(3).map(|one| {
                     let (member, instance) = one.split_once('/').unwrap_or((one, ""));
                     LeavingMember {
+                        reason: None,
                         member: member_id(member),
                         instance: (!instance.is_empty()).then(|| InstanceId::new(instance)),
                     }

@@ -61,7 +61,8 @@ impl Harness {
     }
 
     fn leave(&mut self, member: &str) {
-        let leaving = LeavingMember { member: Some(MemberId::new(member)), instance: None };
+        let leaving =
+            LeavingMember { reason: None, member: Some(MemberId::new(member)), instance: None };
         self.step(|ticket| Event::Leave(ticket, "g".into(), vec![leaving]));
     }
 

@@ -262,6 +262,8 @@ impl Coordinator<GroupService> {
             for effect in effects.drain(..) {
                 match effect {
                     Effect::Append(id, records) => {
+                        let node = service.runtime.metadata.node_id();
+                        log_rebalances(node, &records, &state.core.groups);
                         let outcome = self.append(service, id, &records, TxnContext::None);
                         events.extend(outcome);
                     }
@@ -309,7 +311,6 @@ impl Coordinator<GroupService> {
         ) else {
             return Some(Event::Rejected(id, AppendFailure::TooLarge));
         };
-        log_rebalances(service.runtime.metadata.node_id(), records);
         batch.proof = proof.unwrap_or(batch.proof);
         self.append_batch(service, id, &batch)
     }

@@ -17,6 +17,7 @@ use crate::broker::log::{Log, RepairStage};
 use crate::broker::storage::partition::PartitionSet;
 use crate::broker::telemetry::requests::{BUCKETS_US, RequestMetrics};
 use crate::net::monitor::{Page, Samples, escaped};
+use crate::os;
 use crate::protocol::api::ApiKey;
 use crate::types::TopicPartition;
 
@@ -25,6 +26,8 @@ pub fn page(node: &Arc<Node>) -> Page {
     let mut page = Page::default();
     cluster(node, &mut page);
     partitions(node, &mut page);
+    traffic(node, &mut page);
+    disk(node, &mut page);
     replica_health(node, &mut page);
     holdbacks(node, &mut page);
     clock(node, &mut page);
@@ -159,6 +162,48 @@ fn partitions(node: &Node, page: &mut Page) {
     page.add("kafka_log_log_size", "gauge", "Size of this node's replica in bytes.", sizes);
 }
 
+/// The counters are per partition, because a topic's sum would drop when a replica moves away.
+fn traffic(node: &Node, page: &mut Page) {
+    let mut written = Samples::new();
+    let mut read = Samples::new();
+    for partition in node.partitions.table().partitions() {
+        for (samples, counter) in
+            [(&mut written, &partition.produced_bytes), (&mut read, &partition.consumed_bytes)]
+        {
+            samples
+                .push((partition_labels(partition.tp()), counter.load(Ordering::Relaxed) as f64));
+        }
+    }
+    let help = "Bytes of the batches that producers have written to this replica.";
+    page.add("klog_partition_bytes_in_total", "counter", help, written);
+    let help = "Bytes of the batches that consumers have fetched from this replica.";
+    page.add("klog_partition_bytes_out_total", "counter", help, read);
+
+    for (name, help, counter) in [
+        (
+            "klog_sendfile_bytes_total",
+            "Bytes sent from the page cache to a socket without a copy.",
+            &os::SENDFILE_BYTES,
+        ),
+        (
+            "klog_mmap_written_bytes_total",
+            "Bytes appended to logs through a memory map.",
+            &os::MAPPED_BYTES,
+        ),
+    ] {
+        let samples = vec![(String::new(), counter.load(Ordering::Relaxed) as f64)];
+        page.add(name, "counter", help, samples);
+    }
+}
+
+fn disk(node: &Node, page: &mut Page) {
+    let Ok(space) = os::disk_space(node.data_dir.path()) else { return };
+    let help = "Free space on the volume of the data directory.";
+    page.gauge("klog_disk_free_bytes", help, space.bytes_usable as f64);
+    let help = "Size of the volume of the data directory.";
+    page.gauge("klog_disk_size_bytes", help, space.bytes_total as f64);
+}
+
 fn replica_health(node: &Node, page: &mut Page) {
     let active = node.partitions.activity().members(PartitionSet::Active);
     let faults = node.partitions.faults();
@@ -254,6 +299,8 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
         "Number of members in a group that this node coordinates.",
         samples.members,
     );
+    let help = "Rebalances of the group since this node became its coordinator.";
+    page.add("klog_consumergroup_rebalances_total", "counter", help, samples.rebalances);
     page.add(
         "kafka_consumergroup_current_offset",
         "gauge",
@@ -282,6 +329,7 @@ fn groups(node: &Arc<Node>, page: &mut Page) {
 struct GroupOffsets {
     name: String,
     members_count: usize,
+    rebalances_count: u64,
     committed: Vec<(TopicPartition, i64)>,
 }
 
@@ -294,7 +342,9 @@ fn group_offsets(groups: &Groups) -> Vec<GroupOffsets> {
             committed.push((TopicPartition { topic: topic.clone(), partition }, at.offset));
         }
         let members_count = listed.members_count;
-        found.push(GroupOffsets { name: name.to_owned(), members_count, committed });
+        let rebalances_count = groups.rebalances(name).map_or(0, |rebalances| rebalances.count);
+        let name = name.to_owned();
+        found.push(GroupOffsets { name, members_count, rebalances_count, committed });
     }
     found
 }
@@ -303,6 +353,7 @@ fn group_offsets(groups: &Groups) -> Vec<GroupOffsets> {
 #[derive(Default)]
 struct GroupSamples {
     members: Samples,
+    rebalances: Samples,
     offsets: Samples,
     lags: Samples,
     without_lag: Samples,
@@ -311,9 +362,10 @@ struct GroupSamples {
 
 impl GroupSamples {
     fn add(&mut self, node: &Node, image: &ClusterImage, group: GroupOffsets) {
-        let GroupOffsets { name, members_count, committed } = group;
+        let GroupOffsets { name, members_count, rebalances_count, committed } = group;
         let group = format!("consumergroup=\"{}\"", escaped(&name));
         self.members.push((group.clone(), members_count as f64));
+        self.rebalances.push((group.clone(), rebalances_count as f64));
         self.without_offset.push((group.clone(), count_without_offset(image, &committed) as f64));
 
         let mut without_lag_count = 0usize;
@@ -379,6 +431,12 @@ fn requests(metrics: &RequestMetrics, page: &mut Page) {
         "counter",
         "Bytes sent in all responses to clients.",
         counter(sent),
+    );
+    page.add(
+        "kafka_server_brokertopicmetrics_failedproducerequests_total",
+        "counter",
+        "Batches that were rejected or not replicated in time, apart from those for another leader.",
+        counter(metrics.failed_writes.load(Ordering::Relaxed)),
     );
 
     const NAME: &str = "klog_request_duration_seconds";

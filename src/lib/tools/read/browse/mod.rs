@@ -105,7 +105,9 @@ impl Browser {
         let config = &self.config;
         let command = add_all(command, &config.filter_flags);
         let is_given = config.filter_flags.iter().any(|(flag, _)| *flag == "--on-error");
-        let on_error = if is_given { OnError::Fail } else { config.pipeline.on_error };
+        let skips = !is_given && config.pipeline.on_error == OnError::Skip;
+        let on_error =
+            if skips && selection.search.is_expression() { OnError::Skip } else { OnError::Fail };
         let command = selection.search.add_flags(command, on_error);
         self.add_reading_flags(command).to_string()
     }

@@ -64,15 +64,24 @@ pub enum Search {
 impl Search {
     /// Adds the flags that find the same records as a scan with this policy.
     pub fn add_flags(&self, command: CommandLine, on_error: OnError) -> CommandLine {
-        let (flag, text) = match self {
-            Search::All => return command,
-            Search::Grep(text) => return command.flag("--grep", text),
-            Search::Key(key) => return command.flag("--key", key),
-            Search::Where(code) => ("--where", code),
-            Search::Jq(code) => ("--jq", code),
+        let action = match on_error {
+            OnError::Fail => "",
+            OnError::Skip => "skip",
+            OnError::Raw => "raw",
         };
-        let action = if on_error == OnError::Skip { "skip" } else { "" };
-        command.flag(flag, text).flag("--on-error", action)
+        let command = match self {
+            Search::All => command,
+            Search::Grep(text) => command.flag("--grep", text),
+            Search::Key(key) => command.flag("--key", key),
+            Search::Where(code) => command.flag("--where", code),
+            Search::Jq(code) => command.flag("--jq", code),
+        };
+        command.flag("--on-error", action)
+    }
+
+    /// Returns whether it is an expression, which runs in another process.
+    pub fn is_expression(&self) -> bool {
+        matches!(self, Search::Where(_) | Search::Jq(_))
     }
 }
 
@@ -92,6 +101,12 @@ impl ScanLimit {
             Box::pin(async move { results.closed().await })
         };
         ScanLimit { abandoned: Arc::new(abandoned), deadline }
+    }
+
+    /// Returns a limit with the same deadline, for work that must go on without its receiver.
+    pub fn detached(&self) -> ScanLimit {
+        let abandoned = || -> BoxFuture<'static, ()> { Box::pin(std::future::pending()) };
+        ScanLimit { abandoned: Arc::new(abandoned), deadline: self.deadline }
     }
 
     /// Blocks on a future, unless the scan must end.
@@ -257,7 +272,8 @@ impl Scanner {
         Ok(is_selected)
     }
 
-    fn examine(&mut self, stored: &RecordView<'_>, sink: &mut Sink<'_>) -> Result<()> {
+    /// Passes a record to `sink` if it matches, at the latest in [`Scanner::evaluate_pending`].
+    pub fn examine(&mut self, stored: &RecordView<'_>, sink: &mut Sink<'_>) -> Result<()> {
         if !self.times.contains(stored.timestamp) {
             return Ok(());
         }
@@ -280,7 +296,8 @@ impl Scanner {
         if is_due { self.evaluate_pending(sink) } else { Ok(()) }
     }
 
-    fn evaluate_pending(&mut self, sink: &mut Sink<'_>) -> Result<()> {
+    /// Runs the expression on the records that await it.
+    pub fn evaluate_pending(&mut self, sink: &mut Sink<'_>) -> Result<()> {
         let Some(expression) = self.expression.as_mut().filter(|it| !it.pending.is_empty()) else {
             return Ok(());
         };

@@ -150,6 +150,7 @@ impl KeyPlacement {
 
         let is_configured = |partitioner: &Partitioner| match configured {
             Partitioner::Consistent => *partitioner == Partitioner::ConsistentRandom,
+            Partitioner::RoundRobin => *partitioner == Partitioner::Murmur2,
             configured => *partitioner == configured,
         };
         if fitting.is_empty() || fitting.iter().any(is_configured) {

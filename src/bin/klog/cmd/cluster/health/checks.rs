@@ -1,8 +1,7 @@
 //! Judges an observation. A check is healthy only if nothing that it covers is unknown.
 
-use klog::client::{ErrorCode, LogDirInfo};
-use klog::internal::tools::admin::health::{Controller, Registrations};
-use klog::internal::types::limits::DISK_FREE_BYTES_MIN;
+use klog::client::ErrorCode;
+use klog::internal::tools::admin::health::{Controller, Registrations, is_full};
 use klog::types::TopicPartition;
 use serde::Serialize;
 
@@ -131,12 +130,7 @@ fn disks(observed: &Observation) -> (Status, String) {
         Ok(described) => described,
         Err(error) => return (Status::Unknown, error.to_string()),
     };
-    // A file system that reports no size is assumed to have space, as the broker does.
-    let is_full = |dir: &&LogDirInfo| {
-        dir.total_bytes > Some(0)
-            && dir.usable_bytes.is_some_and(|bytes| bytes.unsigned_abs() < DISK_FREE_BYTES_MIN)
-    };
-    let full = dirs.iter().filter(is_full);
+    let full = dirs.iter().filter(|dir| is_full(dir));
     let mut problems: Vec<String> =
         full.map(|dir| format!("{} on broker {} is full", dir.path, dir.broker)).collect();
     let mut unknown = Vec::new();
@@ -186,7 +180,7 @@ fn transactions(observed: &Observation) -> (Status, String) {
     }
 }
 
-fn name_some(items: &[impl ToString]) -> String {
+pub fn name_some(items: &[impl ToString]) -> String {
     let named: Vec<String> = items.iter().take(NAMED_MAX).map(ToString::to_string).collect();
     match items.len() - named.len() {
         0 => named.join(", "),

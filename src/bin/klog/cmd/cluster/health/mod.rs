@@ -13,6 +13,7 @@ use serde::Serialize;
 
 use self::checks::{Check, Status};
 use self::observe::Observation;
+pub use self::observe::check_all_topics_visible;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{FAILED, SilentExit};
@@ -40,6 +41,8 @@ struct HealthJson<'a> {
     partitions: usize,
     offline: Vec<PartitionKey>,
     under_replicated: Vec<PartitionKey>,
+    /// The topics with a forgotten replication throttle.
+    throttled: &'a [String],
 }
 
 pub fn command() -> Subcommand {
@@ -77,11 +80,19 @@ fn run(args: HealthArgs, ctx: &Context) -> anyhow::Result<()> {
             partitions: observed.partitions_count,
             offline: observed.offline.iter().map(PartitionKey::of).collect(),
             under_replicated: observed.under_replicated.iter().map(PartitionKey::of).collect(),
+            throttled: &observed.throttled,
         })?;
     } else {
         out.print_rows(&checks)?;
     }
 
+    if !observed.throttled.is_empty() {
+        out.warn(format!(
+            "no reassignment needs the replication throttle of {}, which slows the recovery of \
+             followers; 'klog cluster balance' removes it",
+            checks::name_some(&observed.throttled)
+        ));
+    }
     match status {
         Status::Healthy => out.info("the cluster is healthy"),
         Status::Unknown if args.allow_unknown => out.info("no problem was found"),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{ClientError, Cluster, ErrorCode, LogDirInfo, Topics};
+use klog::internal::tools::admin::balance::Throttles;
 use klog::internal::tools::admin::health::{BrokerState, Brokers, Controller, Registrations};
 use klog::types::{BrokerId, TopicName, TopicPartition};
 
@@ -11,6 +12,8 @@ use super::{BROKER_TIMEOUT, is_deleted};
 use crate::cmd::cluster::quorum::fetch_quorum;
 use crate::cmd::topic::Reassignments;
 use crate::context::Context;
+use crate::error::{Code, Failure};
+use crate::output::report::count_of;
 use crate::session::Session;
 
 /// A name that no ACL is likely to mention. Only a user with rights on all topics may describe it.
@@ -27,6 +30,8 @@ pub struct Observation {
     pub visibility: Visibility,
     pub log_dirs: Result<LogDirs, ClientError>,
     pub transactions: Transactions,
+    /// The topics that have throttled replicas but no reassignment.
+    pub throttled: Vec<String>,
 }
 
 /// The brokers' log directories, and the error of each broker that has not described all of its own.
@@ -70,6 +75,13 @@ impl Observation {
             }
         };
 
+        let throttled = match controller {
+            Controller::Absent => Vec::new(),
+            Controller::Active(_) | Controller::Unknown(_) => {
+                forgotten_throttles(&session, &cluster)
+            }
+        };
+
         let mut observed = Observation {
             controller,
             brokers,
@@ -80,6 +92,7 @@ impl Observation {
             visibility,
             log_dirs,
             transactions,
+            throttled,
         };
         observed.add_partitions(&session, &cluster);
         Ok(observed)
@@ -105,6 +118,46 @@ impl Observation {
             }
         }
     }
+}
+
+/// Returns the throttled topics that no reassignment needs, as far as the user may see their configs.
+fn forgotten_throttles(session: &Session, cluster: &Cluster) -> Vec<String> {
+    let admin = session.client.admin();
+    let search = async {
+        let throttles = Throttles::fetch(&admin, cluster).await.ok()?;
+        throttles.topics().next()?;
+        let moving = admin.list_reassignments(None).await.ok()?;
+        let is_idle = |topic: &&str| moving.iter().all(|it| it.tp.topic.as_str() != *topic);
+        Some(throttles.topics().filter(is_idle).map(str::to_owned).collect())
+    };
+    let found = session.block_on(async { tokio::time::timeout(BROKER_TIMEOUT, search).await });
+    found.ok().flatten().unwrap_or_default()
+}
+
+/// Fails if the brokers store a topic that the user may not describe. A plan would overlook it.
+pub fn check_all_topics_visible(session: &Session, cluster: &Cluster) -> anyhow::Result<()> {
+    let (dirs, _) =
+        session.block_on(session.client.admin().within(BROKER_TIMEOUT).describe_log_dirs())?;
+    match count_hidden(session, cluster, &dirs)? {
+        0 => Ok(()),
+        count => {
+            let text = format!("this user may not describe {}", count_of(count as u64, "topic"));
+            Err(Failure::failed(Code::TopicHidden, text)
+                .hint("allow the user to describe all topics, so that the plan covers them")
+                .into())
+        }
+    }
+}
+
+fn count_hidden(
+    session: &Session,
+    cluster: &Cluster,
+    dirs: &[LogDirInfo],
+) -> Result<usize, ClientError> {
+    // A directory can also hold a topic that was just created or deleted.
+    let stored = dirs.iter().flat_map(|dir| &dir.partitions).map(|replica| &replica.tp.topic);
+    let omitted = BTreeSet::from_iter(stored.filter(|name| !cluster.topics.contains_key(*name)));
+    count_denied(session, &Vec::from_iter(omitted.into_iter().cloned()))
 }
 
 /// Returns the partitions whose leader is one of `brokers`.
@@ -147,10 +200,7 @@ fn check_visibility(
         return Ok(Visibility::Unverified);
     }
 
-    // A directory can also hold a topic that was just created or deleted.
-    let stored = dirs.iter().flat_map(|dir| &dir.partitions).map(|replica| &replica.tp.topic);
-    let omitted = BTreeSet::from_iter(stored.filter(|name| !cluster.topics.contains_key(*name)));
-    let hidden = count_denied(session, &Vec::from_iter(omitted.into_iter().cloned()))?;
+    let hidden = count_hidden(session, cluster, dirs)?;
     if hidden > 0 {
         return Ok(Visibility::Hidden(hidden));
     }

@@ -432,6 +432,11 @@ impl Group {
         let Some(consumers) = &self.consumers else { return Vec::new() };
         let found: Vec<Result<MemberId, GroupError>> =
             leaving.iter().map(|one| consumers.resolve_leaving(one)).collect();
+        for (one, id) in leaving.iter().zip(&found) {
+            if let Ok(id) = id {
+                cx.note_leave(&self.id, id, one.reason.as_deref());
+            }
+        }
         let ids: BTreeSet<MemberId> = found.iter().flatten().cloned().collect();
         self.remove_consumers(cx, &ids.into_iter().collect::<Vec<_>>());
         found.into_iter().map(|found| found.map(|_| ())).collect()
@@ -550,6 +555,7 @@ impl ConsumerGroup {
     /// Validates that a request comes from a classic member in its current epoch.
     fn classic_member(&self, member_ref: &MemberRef) -> Result<MemberId, GroupError> {
         let id = self.resolve_leaving(&LeavingMember {
+            reason: None,
             member: member_ref.member.clone(),
             instance: member_ref.instance.clone(),
         })?;

@@ -266,6 +266,10 @@ impl Group {
             None => consumers.admit_member(&id, instance, cx.config.consumers_max)?,
         };
 
+        if let MemberLookup::New(id) = &lookup {
+            cx.note_join(&group, id, &format!("of client '{:.200}' joined", request.client_id));
+        }
+
         let needs_full_state = kind == HeartbeatKind::Join || request.is_full();
         let (id, needs_new_target) =
             consumers.update_from_heartbeat(&group, cx, lookup, request, records);
@@ -327,6 +331,7 @@ impl Group {
             let record = Record::Current(self.id.clone(), id.clone(), Some(current.clone()));
             self.write(cx, vec![record], None);
         } else {
+            cx.note_leave(&self.id, id, None);
             self.remove_consumers(cx, std::slice::from_ref(id));
         }
         Ok(ConsumerHeartbeatReply {

@@ -1,7 +1,7 @@
 //! Suggests an ACL after an authorization error, because the broker does not say which operation it
 //! denied.
 
-use klog::client::ErrorCode;
+use crate::client::ErrorCode;
 
 /// Introduces a command that another user must run.
 pub const ASK_ADMIN: &str = "ask an administrator to run";
@@ -9,9 +9,13 @@ pub const ASK_ADMIN: &str = "ask an administrator to run";
 /// A type of ACL resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
+    /// A topic.
     Topic,
+    /// A group.
     Group,
+    /// A transactional id.
     Txn,
+    /// The cluster.
     Cluster,
 }
 
@@ -40,7 +44,8 @@ pub struct RequiredAcls {
 }
 
 impl RequiredAcls {
-    pub(super) fn hint(&self, denied: Resource) -> String {
+    /// Returns the command that grants what was denied on this type of resource.
+    pub fn hint(&self, denied: Resource) -> String {
         let find =
             |wanted| self.operations.iter().find(|(resource, _)| *resource == wanted).copied();
         // InitProducerId fails with CLUSTER_AUTHORIZATION_FAILED if the user cannot write to any

@@ -1,7 +1,13 @@
 //! Plans partition reassignments that move as few replicas as possible.
 
+mod disks;
+mod layout;
+
 use std::collections::BTreeSet;
 
+pub use self::disks::Disks;
+pub(super) use self::disks::room_of;
+use self::layout::Participant;
 use crate::client::{Cluster, PartitionInfo, TopicInfo};
 use crate::records::text::list_of;
 use crate::tools::{ToolError, ToolErrorKind};
@@ -18,12 +24,25 @@ pub struct ReplicaChange {
     pub to: Vec<BrokerId>,
 }
 
+impl ReplicaChange {
+    /// Returns the brokers that get a new replica.
+    pub fn added(&self) -> impl Iterator<Item = BrokerId> {
+        self.to.iter().copied().filter(|id| !self.from.contains(id))
+    }
+
+    /// Returns whether a broker gets a new replica. Any other change takes effect at once.
+    pub fn copies_records(&self) -> bool {
+        self.added().next().is_some()
+    }
+}
+
 /// Plans the reassignments of several topics. Each plan counts as load for the later ones.
 pub struct Planner<'a> {
     cluster: &'a Cluster,
     /// These brokers may keep their replicas but get no new ones.
     cordoned: &'a BTreeSet<BrokerId>,
     placement: Placement<'a>,
+    disks: Disks,
 }
 
 impl<'a> Planner<'a> {
@@ -36,7 +55,25 @@ impl<'a> Planner<'a> {
         });
         let all = cluster.topics.values().flat_map(|topic| &topic.partitions);
         let placement = Placement::new(hosts, all.map(|partition| &partition.replicas[..]));
-        Planner { cluster, cordoned, placement }
+        Planner { cluster, cordoned, placement, disks: Disks::default() }
+    }
+
+    /// Makes the plans respect the brokers' free space.
+    pub fn with_disks(self, disks: Disks) -> Planner<'a> {
+        Planner { disks, ..self }
+    }
+
+    /// Changes the targets that [`Planner::plan`] returned, until these partitions are balanced
+    /// over `brokers`. Call it once, after all plans.
+    pub fn even_out(&self, changes: &mut [ReplicaChange], brokers: &[BrokerId]) {
+        let listed = self.cluster.brokers.values().filter(|broker| brokers.contains(&broker.id));
+        let participants = listed.map(|broker| Participant {
+            id: broker.id,
+            rack: broker.rack.as_deref(),
+            room_bytes: (!self.cordoned.contains(&broker.id))
+                .then(|| self.disks.room_bytes(broker.id)),
+        });
+        layout::even_out(changes, &Vec::from_iter(participants), &|tp| self.disks.size_of(tp));
     }
 
     /// Plans `count` replicas for every partition of a topic, on any live brokers.
@@ -70,14 +107,26 @@ impl<'a> Planner<'a> {
                 in_sync: &partition.in_sync,
                 leader: partition.leader,
             };
-            let Some(to) = choose(&mut self.placement, current, count, &usable) else {
+            if usable.len() < count {
                 return Err(too_few_brokers(topic, count, &allowed, &usable));
+            }
+            let tp = topic.tp(partition);
+            let has_room = |id: &BrokerId| {
+                partition.replicas.contains(id)
+                    || self.disks.room_bytes(*id) >= self.disks.size_of(&tp)
             };
-            changes.push(ReplicaChange {
-                tp: topic.tp(partition),
-                from: partition.replicas.clone(),
-                to,
-            });
+            let roomy = usable.iter().copied().filter(has_room).collect();
+            let Some(to) = choose(&mut self.placement, current, count, &roomy) else {
+                let full = list_of(&usable - &roomy);
+                let text = format!("broker {full} has too little free space for a replica of {tp}");
+                return Err(ToolError::new(ToolErrorKind::TooFewBrokers, text)
+                    .hint("a tenth of each disk stays free; add a broker, or free some space"));
+            };
+            let change = ReplicaChange { tp, from: partition.replicas.clone(), to };
+            for id in change.added() {
+                self.disks.reserve(id, &change.tp);
+            }
+            changes.push(change);
         }
         Ok(changes)
     }

@@ -1,0 +1,207 @@
+//! `klog cluster balance`: evens out the replicas, leaders and bytes of any cluster's brokers.
+
+use klog::internal::config::parse_size;
+use klog::internal::tools::admin::balance::{Balance, Load, Pace, Throttles};
+use klog::internal::tools::admin::reassignment::ReplicaChange;
+use klog::types::BrokerId;
+use serde::Serialize;
+
+use crate::args::{self, ConfirmArgs, InvalidValue};
+use crate::cmd::topic::{ChangeKey, parse_brokers};
+use crate::command::{Resource, Scope, Subcommand};
+use crate::context::Context;
+use crate::error::Failure;
+use crate::output::Unit;
+use crate::output::report::{Row, count_of, format_size, list_of, or_dash};
+use crate::process::signals;
+use crate::session::Session;
+
+/// A lower rate is most likely a number without its unit.
+const RATE_MIN: u64 = 1000;
+
+#[derive(clap::Args)]
+struct BalanceArgs {
+    /// Move all replicas off these brokers, e.g. 3 or 3,4
+    #[arg(long, value_name = "IDS", value_parser = parse_brokers)]
+    drain: Vec<Vec<BrokerId>>,
+    /// Limit the copying of each broker to this size per second, e.g. 50MB
+    ///
+    /// It must exceed the rate at which the moving partitions are written, or they never catch up.
+    #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
+    throttle: Option<u64>,
+    /// Copy this many partitions at a time [default: 10]
+    #[arg(long, value_name = "N", default_value = "10", value_parser = parse_concurrency)]
+    concurrency: usize,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+}
+
+/// The result for `--json`.
+#[derive(Serialize)]
+struct BalanceJson<'a> {
+    brokers: &'a [BrokerRow<'a>],
+    moves: Vec<ChangeKey>,
+    copied_replicas: usize,
+    copied_bytes: i64,
+    applied: bool,
+}
+
+#[derive(Serialize)]
+struct BrokerRow<'a> {
+    id: i32,
+    rack: Option<&'a str>,
+    before: Load,
+    after: Load,
+}
+
+impl Row for &BrokerRow<'_> {
+    const HEADERS: &'static [&'static str] = &["broker", "rack", "replicas", "leaders", "size"];
+
+    fn cells(&self) -> Vec<String> {
+        let change = |show: fn(&Load) -> String| match [&self.before, &self.after].map(show) {
+            [before, after] if before == after => before,
+            [before, after] => format!("{before} → {after}"),
+        };
+        vec![
+            self.id.to_string(),
+            or_dash(self.rack),
+            change(|load| load.replicas.to_string()),
+            change(|load| load.leaders.to_string()),
+            change(|load| format_size(load.bytes.unsigned_abs())),
+        ]
+    }
+}
+
+pub fn command() -> Subcommand {
+    Subcommand::new("balance", "Even out replicas, leaders and bytes, or drain brokers", run)
+        .details(
+            "Shows each broker before and after, and asks. The plan moves few replicas, respects \
+             racks and cordons, keeps each topic spread, and leaves a tenth of each disk free. -v \
+             lists its reassignments. At the end, klog removes the throttles and elects the \
+             preferred leaders.\n\n\
+             After Ctrl-C or a failure, the started reassignments continue. Run the command again \
+             to finish.",
+        )
+        .examples(&[
+            ("klog cluster balance --throttle 50MB", "Give a new broker its share"),
+            ("klog cluster balance --drain 3 --dry-run", "Show how broker 3 would be emptied"),
+        ])
+        .acls(&[
+            (Resource::Topic, "describe describe-configs alter-configs"),
+            (Resource::Cluster, "describe alter describe-configs alter-configs"),
+        ])
+        .scope(Scope::Brokers)
+}
+
+fn run(args: BalanceArgs, ctx: &Context) -> anyhow::Result<()> {
+    let out = ctx.out;
+    let drained = args.drain.concat();
+    let session = Session::open_current(ctx)?;
+    let plan = session.block_on(Balance::plan(&session.client, &drained, &out))?;
+    super::health::check_all_topics_visible(&session, &plan.cluster)?;
+    let throttles = session.block_on(Throttles::fetch(&session.client.admin(), &plan.cluster))?;
+
+    let row = |(id, [before, after]): (BrokerId, [Load; 2])| {
+        let rack = plan.cluster.brokers.get(&id).and_then(|broker| broker.rack.as_deref());
+        BrokerRow { id: id.get(), rack, before, after }
+    };
+    let brokers = Vec::from_iter(plan.loads().into_iter().map(row));
+    let changes = || plan.ongoing.iter().chain(&plan.changes);
+    let copies = || changes().flat_map(|change| change.added().map(|_| &change.tp));
+    let mut result = BalanceJson {
+        brokers: &brokers,
+        moves: changes().map(ChangeKey::of).collect(),
+        copied_replicas: copies().count(),
+        copied_bytes: copies().map(|tp| plan.disks.size_of(tp)).sum(),
+        applied: false,
+    };
+    if !out.json {
+        out.print_rows(&brokers)?;
+    }
+    for ReplicaChange { tp, from, to } in changes() {
+        out.debug(format!("{tp}: {} → {}", list_of(from), list_of(to)));
+    }
+
+    let steps = describe_steps(&plan, &throttles, &result);
+    if steps.is_empty() {
+        out.info("the cluster is balanced");
+    } else if args.confirm.dry_run {
+        out.info(format!("would {}; nothing was changed (--dry-run)", steps.join(", ")));
+    } else {
+        session
+            .confirm(&format!("Balance the cluster: {}?", steps.join(", ")), args.confirm.yes)?;
+        let pace = Pace { partitions_max: args.concurrency, rate: args.throttle };
+        execute(&session, &plan, throttles, pace)?;
+        result.applied = true;
+        out.info(match drained.as_slice() {
+            [] => "the cluster is balanced".to_owned(),
+            ids => format!(
+                "no replica is left on broker {}; stop or cordon it, or new topics will use it",
+                list_of(ids)
+            ),
+        });
+    }
+    if out.json {
+        out.print_json(&result)?;
+    }
+    Ok(())
+}
+
+fn describe_steps(plan: &Balance, throttles: &Throttles, result: &BalanceJson<'_>) -> Vec<String> {
+    let mut steps = Vec::new();
+    if !plan.ongoing.is_empty() {
+        steps.push(format!("finish {}", count_of(plan.ongoing.len() as u64, "reassignment")));
+    }
+    if result.copied_replicas > 0 {
+        let replicas = count_of(result.copied_replicas as u64, "replica");
+        steps
+            .push(format!("copy {replicas} ({})", format_size(result.copied_bytes.unsigned_abs())));
+    }
+    let new_leaders = plan.changes.iter().filter(|change| change.from.first() != change.to.first());
+    let elections_count = new_leaders.count() + plan.elections_count();
+    if elections_count > 0 {
+        steps.push(format!("change {}", count_of(elections_count as u64, "leader")));
+    }
+    if throttles.topics().next().is_some() {
+        steps.push("remove an earlier throttle".to_owned());
+    }
+    steps
+}
+
+fn execute(
+    session: &Session,
+    plan: &Balance,
+    throttles: Throttles,
+    pace: Pace,
+) -> anyhow::Result<()> {
+    let out = session.out;
+    let shutdown = signals::install(out)?;
+    let copying = plan.changes.iter().filter(|change| change.copies_records());
+    let total = plan.ongoing.len() + copying.count();
+    let mut progress = out.progress("reassigned", Some(total as u64), Unit::Partitions);
+    let mut on_progress = |count| progress.set(count);
+    let work = plan.execute(&session.client, throttles, pace, &out, &mut on_progress);
+    let result = session.endpoint().runtime.block_on(shutdown.run_until_cancelled(work));
+    progress.clear();
+    let Some(result) = result else {
+        return Err(Failure::interrupted("interrupted before the cluster was balanced")
+            .hint("the started reassignments continue; run the command again to finish")
+            .into());
+    };
+    Ok(result?)
+}
+
+fn parse_rate(text: &str) -> Result<u64, InvalidValue> {
+    let size = text.strip_suffix("/s").unwrap_or(text);
+    let rate = parse_size(size).or_else(|| size.parse().ok());
+    rate.filter(|rate| (RATE_MIN..=i64::MAX.unsigned_abs()).contains(rate)).ok_or_else(|| {
+        InvalidValue::new("expected at least 1kB per second").hint("give a size such as 50MB")
+    })
+}
+
+fn parse_concurrency(text: &str) -> Result<usize, InvalidValue> {
+    match args::integer(text)? {
+        count @ 1..=500 => Ok(count),
+        _ => Err(InvalidValue::new("expected 1 to 500")),
+    }
+}

@@ -1,0 +1,243 @@
+//! Carries out a balance plan: reassigns in batches, elects the preferred leaders, and removes the
+//! throttles. All its state is in the cluster, so another run finishes what this one has started.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use super::{Balance, Throttles};
+use crate::client::{Admin, Client, ClientError, ErrorCode, LogDirInfo, Reassignment, Topics};
+use crate::records::text::list_of;
+use crate::tools::admin::reassignment::{ReplicaChange, room_of};
+use crate::tools::{Reporter, ToolError, ToolErrorKind};
+use crate::types::{BrokerId, TopicPartition};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
+/// How often to ask for the log directories, whose list grows with the cluster.
+const DISK_INTERVAL: Duration = Duration::from_secs(5);
+/// The run fails if no reassignment completes and no new replica grows for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long the metadata may take to show the new replicas and leaders.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The number of reordered replica lists in one request.
+const REORDERED_MAX: usize = 1000;
+
+/// How fast a plan is carried out.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    /// The most partitions that copy records at the same time. It is at least 1.
+    pub partitions_max: usize,
+    /// The bytes per second that each broker may send and receive for new replicas.
+    pub rate: Option<u64>,
+}
+
+struct Run<'a> {
+    plan: &'a Balance,
+    admin: Admin,
+    reporter: &'a dyn Reporter,
+    on_progress: &'a mut dyn FnMut(u64),
+    done_count: usize,
+    disks_checked_at: Instant,
+}
+
+impl Balance {
+    /// Carries out the plan. `on_progress` gets the number of partitions that have been copied.
+    ///
+    /// # Cancel safety
+    ///
+    /// If this fails or is dropped, the started reassignments continue under their throttle.
+    pub async fn execute(
+        &self,
+        client: &Client,
+        mut throttles: Throttles,
+        pace: Pace,
+        reporter: &dyn Reporter,
+        on_progress: &mut dyn FnMut(u64),
+    ) -> Result<(), ToolError> {
+        let admin = client.admin();
+        let mut run = Run {
+            plan: self,
+            admin: admin.clone(),
+            reporter,
+            on_progress,
+            done_count: 0,
+            disks_checked_at: Instant::now(),
+        };
+        let (copied, reordered): (Vec<_>, Vec<_>) =
+            self.changes.iter().cloned().partition(ReplicaChange::copies_records);
+        let brokers = Vec::from_iter(self.cluster.brokers.keys().copied());
+
+        let mut is_limited = false;
+        let ongoing = Some((&self.ongoing[..], true)).filter(|(batch, _)| !batch.is_empty());
+        let planned = copied.chunks(pace.partitions_max).map(|batch| (batch, false));
+        for (batch, is_started) in ongoing.into_iter().chain(planned) {
+            if let Some(rate) = pace.rate {
+                throttles.list(&admin, batch).await?;
+                if !is_limited {
+                    throttles.limit(&admin, &brokers, rate, reporter).await?;
+                    is_limited = true;
+                }
+            }
+            if !is_started {
+                run.start(batch).await?;
+            }
+            run.wait(batch).await?;
+        }
+        for batch in reordered.chunks(REORDERED_MAX) {
+            run.start(batch).await?;
+        }
+        throttles.remove(&admin).await?;
+        run.settle().await
+    }
+}
+
+impl Run<'_> {
+    async fn start(&self, batch: &[ReplicaChange]) -> Result<(), ToolError> {
+        // A balance can take hours, and must not undo what an operator has changed meanwhile.
+        let names = BTreeSet::from_iter(batch.iter().map(|change| change.tp.topic.clone()));
+        let now = self.admin.live_metadata(Topics::Named(&Vec::from_iter(names))).await?;
+        let mut request = Vec::new();
+        for ReplicaChange { tp, from, to } in batch {
+            let Some(partition) = now.partition(tp) else { continue };
+            let was_moving = self.plan.ongoing.iter().any(|change| change.tp == *tp);
+            if partition.replicas != *from && !was_moving {
+                return Err(not_done(format!("the replicas of {tp} changed after the plan")));
+            }
+            request.push((tp.clone(), Some(to.clone())));
+        }
+        for (_, result) in self.admin.reassign(&request).await? {
+            match result {
+                Err(error) if is_deleted(&error) => {}
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn wait(&mut self, batch: &[ReplicaChange]) -> Result<(), ToolError> {
+        let tps = Vec::from_iter(batch.iter().map(|change| change.tp.clone()));
+        let started_at = Instant::now();
+        let mut advanced_at = started_at;
+        let mut last = (tps.len(), 0);
+        loop {
+            let pending = self.admin.list_reassignments(Some(&tps)).await?;
+            (self.on_progress)((self.done_count + tps.len().saturating_sub(pending.len())) as u64);
+            if pending.is_empty() {
+                self.done_count += tps.len();
+                return Ok(());
+            }
+            if self.disks_checked_at.elapsed() >= DISK_INTERVAL {
+                let (dirs, _) =
+                    self.admin.clone().within(DISK_INTERVAL).describe_log_dirs().await?;
+                self.disks_checked_at = Instant::now();
+                self.check_space(&dirs, &pending).await?;
+                let now = (pending.len(), copied_bytes(&dirs, &pending));
+                if now != last {
+                    last = now;
+                    advanced_at = Instant::now();
+                }
+                if advanced_at.elapsed() >= STALL_TIMEOUT {
+                    return Err(stalled(&pending[0]));
+                }
+            }
+            let pause = (started_at.elapsed() / 10).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX);
+            tokio::time::sleep(pause).await;
+        }
+    }
+
+    /// Cancels the copies to a broker whose disk producers have filled since the plan. It may use up
+    /// half of the reserve that the plan left.
+    async fn check_space(
+        &self,
+        dirs: &[LogDirInfo],
+        pending: &[Reassignment],
+    ) -> Result<(), ToolError> {
+        for dir in dirs {
+            let is_same = |old: &&LogDirInfo| (old.broker, &old.path) == (dir.broker, &dir.path);
+            let old = self.plan.dirs.iter().find(is_same);
+            let reserve = old.and_then(|old| Some(old.usable_bytes? - room_of(old)?));
+            if dir.usable_bytes.zip(reserve).is_none_or(|(free, reserve)| free >= reserve / 2) {
+                continue;
+            }
+            let incoming = pending.iter().filter(|moving| moving.adding.contains(&dir.broker));
+            let cancels = Vec::from_iter(incoming.map(|moving| (moving.tp.clone(), None)));
+            if !cancels.is_empty() {
+                self.admin.reassign(&cancels).await?;
+                return Err(not_done(format!(
+                    "{} on broker {} is filling up, so the copies to it were cancelled",
+                    dir.path, dir.broker
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until every partition has its planned replicas, and its preferred leader leads.
+    async fn settle(&self) -> Result<(), ToolError> {
+        let changes = self.plan.ongoing.iter().chain(&self.plan.changes);
+        let targets: BTreeMap<&TopicPartition, &[BrokerId]> =
+            changes.map(|change| (&change.tp, &change.to[..])).collect();
+        let started_at = Instant::now();
+        loop {
+            let cluster = self.admin.live_metadata(Topics::All).await?;
+            let has_other_replicas = |(tp, to): &(&&TopicPartition, &&[BrokerId])| {
+                cluster.partition(tp).is_some_and(|now| now.replicas != **to)
+            };
+            let diverted = targets.iter().find(has_other_replicas);
+            let unelected = super::unelected(&cluster);
+            let is_late = started_at.elapsed() >= SETTLE_TIMEOUT;
+            match diverted {
+                Some((tp, to)) if is_late => {
+                    return Err(not_done(format!(
+                        "{tp} was not reassigned to {}: the reassignment was cancelled or replaced",
+                        list_of(*to)
+                    )));
+                }
+                Some(_) => {}
+                None if unelected.is_empty() => return Ok(()),
+                None if is_late => {
+                    let text = format!("the preferred leader of {} was not elected", unelected[0]);
+                    return Err(not_done(text));
+                }
+                None => {
+                    // The next metadata tells whether it has worked.
+                    for (tp, result) in self.admin.elect_leaders(Some(&unelected), false).await? {
+                        if let Err(error) = result {
+                            self.reporter.debug(&format!("no election for {tp}: {error}"));
+                        }
+                    }
+                }
+            }
+            tokio::time::sleep(POLL_INTERVAL.max(started_at.elapsed() / 10)).await;
+        }
+    }
+}
+
+/// Returns the total size of the replicas that are being added.
+fn copied_bytes(dirs: &[LogDirInfo], pending: &[Reassignment]) -> i64 {
+    let mut bytes = 0;
+    for dir in dirs {
+        let incoming = pending.iter().filter(|moving| moving.adding.contains(&dir.broker));
+        let incoming = BTreeSet::from_iter(incoming.map(|moving| &moving.tp));
+        let copies = dir.partitions.iter().filter(|replica| incoming.contains(&replica.tp));
+        bytes += copies.map(|replica| replica.bytes).sum::<i64>();
+    }
+    bytes
+}
+
+fn is_deleted(error: &ClientError) -> bool {
+    error.code() == Some(ErrorCode::UnknownTopicOrPartition)
+}
+
+fn stalled(moving: &Reassignment) -> ToolError {
+    not_done(format!(
+        "{}: broker {} has copied nothing for {} s; 'klog cluster health' may show why",
+        moving.tp,
+        list_of(&moving.adding),
+        STALL_TIMEOUT.as_secs()
+    ))
+}
+
+fn not_done(message: String) -> ToolError {
+    ToolError::new(ToolErrorKind::NotDone, message).hint("run the command again to finish")
+}

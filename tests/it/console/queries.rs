@@ -1,0 +1,204 @@
+//! The record list, its export and its shown command select the same records.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use regex::Regex;
+use serde_json::{Value, json};
+
+use crate::support::console::Console;
+use crate::support::sandbox::{CommandOutput, Sandbox};
+use crate::support::{TEST_TIMEOUT, until};
+
+const ORDER: &str = r#"{"type":"record","name":"Order","fields":[{"name":"id","type":"int"}]}"#;
+
+struct Setup {
+    sandbox: Sandbox,
+    console: Console,
+}
+
+impl Setup {
+    /// Starts a cluster whose schema 1 is the subject `orders-value`.
+    fn new() -> Setup {
+        let sandbox = Sandbox::new();
+        sandbox.cluster("up -d -n 1 --port auto --with registry").assert_success();
+        let schema = sandbox.path("order.avsc");
+        std::fs::write(&schema, ORDER).unwrap();
+        sandbox.run(&format!("schema register orders-value {}", schema.display())).assert_success();
+        let mut command = sandbox.command(&["console", "--listen", "127.0.0.1:0"]);
+        command.env("KLOG_CLUSTER", "dev");
+        Setup { console: Console::spawn(command), sandbox }
+    }
+
+    fn produce(&self, topic: &str, records: impl IntoIterator<Item = Value>) {
+        let lines = String::from_iter(records.into_iter().map(|record| format!("{record}\n")));
+        self.sandbox.produce(&format!("{topic} -J --value-schema raw --key-schema raw"), &lines);
+    }
+
+    fn events(&self, topic: &str, query: &str) -> Vec<Value> {
+        let lines = self.console.get(&format!("/topics/{topic}/scan?{query}"));
+        lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    }
+
+    fn listed(&self, topic: &str, query: &str) -> BTreeSet<u64> {
+        let events = self.events(topic, query);
+        assert!(events.iter().all(|event| event["error"].is_null()), "{query}: {events:?}");
+        let rows = String::from_iter(events.iter().filter_map(|event| event["rows"].as_str()));
+        let path = Regex::new(r#"data-path="[^"]*/records/0/(\d+)"#).unwrap();
+        path.captures_iter(&rows).map(|found| found[1].parse().unwrap()).collect()
+    }
+
+    fn export(&self, topic: &str, query: &str) -> String {
+        self.console.get(&format!("/topics/{topic}/export?format=jsonl&{query}"))
+    }
+
+    fn command(&self, topic: &str, query: &str) -> String {
+        let page = self.console.get(&format!("/topics/{topic}/records?{query}"));
+        let shown = page.split_once("id=\"command\"").unwrap().1.split(['>', '<']).nth(1).unwrap();
+        let entities = [("&#x27;", "'"), ("&#39;", "'"), ("&quot;", "\""), ("&gt;", ">")];
+        entities.iter().fold(shown.to_owned(), |text, (from, to)| text.replace(from, to))
+    }
+
+    fn run_command(&self, topic: &str, query: &str) -> String {
+        let script = format!("klog() {{ \"$0\" \"$@\"; }}; set -e; {}", self.command(topic, query));
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &script, env!("CARGO_BIN_EXE_klog")]);
+        for (name, value) in self.sandbox.command(&[]).get_envs() {
+            shell.envs(value.map(|value| (name, value)));
+        }
+        CommandOutput::from_output(&shell.output().unwrap()).assert_success().stdout
+    }
+}
+
+fn offsets(lines: &str) -> BTreeSet<u64> {
+    let offset = |line| serde_json::from_str::<Value>(line).unwrap()["offset"].as_u64().unwrap();
+    lines.lines().map(offset).collect()
+}
+
+fn base64(bytes: &[u8]) -> String {
+    base64::Engine::encode(&base64::engine::general_purpose::STANDARD, bytes)
+}
+
+#[test]
+fn records_that_cannot_be_decoded_are_the_same_on_every_route() {
+    let setup = Setup::new();
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut broken = BTreeSet::new();
+    let mut records = Vec::new();
+    for offset in 0..40_u8 {
+        let mut value = vec![0, 0, 0, 0, 1, offset * 2];
+        if random.u8(..4) == 0 {
+            // The id is unknown, or the payload is missing.
+            value = if random.bool() { vec![0, 0, 0, 0, 99, 2] } else { value[..5].to_vec() };
+            broken.insert(u64::from(offset));
+        }
+        let headers = json!([{ "name": "kind", "value": random.choice(["a", "b"]).unwrap() }]);
+        let key = format!("k{}", offset % 3);
+        records.push(json!({ "key": key, "value_b64": base64(&value), "headers": headers }));
+    }
+    setup.produce("dlt", records);
+
+    for query in [
+        "",
+        "in=key&q=k1",
+        "in=exact_key&q=k2",
+        "in=header&q=kind:a",
+        "in=where&q=.headers.kind==%22b%22",
+        "from=5&to=30",
+    ] {
+        let listed = setup.listed("dlt", query);
+        assert!(!listed.is_disjoint(&broken), "{query}");
+        assert_eq!(offsets(&setup.run_command("dlt", query)), listed, "{query}");
+        assert_eq!(offsets(&setup.export("dlt", query)), listed, "{query}");
+    }
+    for query in ["in=where&q=.value.id>9", "in=value&q=id"] {
+        let listed = setup.listed("dlt", query);
+        assert!(!listed.is_empty() && listed.is_disjoint(&broken), "{query}");
+        assert_eq!(offsets(&setup.run_command("dlt", query)), listed, "{query}");
+    }
+
+    let events = setup.events("dlt", "in=jq&q=.value.id==7");
+    assert!(json!(events).to_string().contains("search in Condition"), "{events:?}");
+}
+
+#[test]
+fn large_numbers_as_keys_are_not_schema_ids() {
+    let setup = Setup::new();
+    let keys = [16_777_216_i64, 16_777_218, 5_000_000_000].map(|key| base64(&key.to_be_bytes()));
+    setup.produce("ids", keys.iter().map(|key| json!({ "key_b64": key, "value": "v" })));
+    let raw = setup.sandbox.run("consume ids -e -J --raw").assert_success().stdout;
+    let keys_of = |lines: &str| {
+        let record = |line| serde_json::from_str::<Value>(line).unwrap();
+        Vec::from_iter(lines.lines().map(record).map(|it| json!([it["key"], it["key_b64"]])))
+    };
+    assert_eq!(keys_of(&setup.export("ids", "")), keys_of(&raw));
+    let decoded = setup.sandbox.run("consume ids -e -J -s auto").assert_success();
+    assert_eq!(keys_of(&decoded.stdout), keys_of(&raw));
+}
+
+#[test]
+fn export_and_command_keep_the_window_of_the_list() {
+    let setup = Setup::new();
+    let numbered = |range: std::ops::Range<u64>| range.map(|n| json!({ "value": n.to_string() }));
+    setup.produce("t", numbered(0..10));
+    let window = setup.events("t", "from=-3")[0]["window"].clone();
+    let [starts, ends] = ["starts", "ends"].map(|name| window[name].as_str().unwrap().to_owned());
+    setup.produce("t", numbered(10..20));
+
+    let query = format!("from=-3&starts={starts}&ends={ends}");
+    let expected = BTreeSet::from([7, 8, 9]);
+    assert_eq!(setup.listed("t", &query), expected);
+    assert_eq!(offsets(&setup.export("t", &query)), expected);
+    assert_eq!(offsets(&setup.run_command("t", &query)), expected);
+
+    let command = setup.command("t", "from=-1m&now=1700000060000");
+    assert!(command.contains("@2023-11-14T22:13:20.000Z:end"), "{command}");
+    assert!(command.contains(&format!("-b {}", setup.sandbox.brokers())), "{command}");
+    assert_eq!(offsets(&setup.run_command("t", "from=-1h")).len(), 20);
+}
+
+#[test]
+fn filtered_redrive_goes_on_without_its_page() {
+    let setup = Setup::new();
+    setup.sandbox.run("topic create work").assert_success();
+    setup.produce("dlt", (0..6000).map(|n| json!({ "value": format!("{{\"n\":{n}}}") })));
+    let path = "/topics/dlt/redrive?target=work&in=where&q=.value.n%252==0";
+    let preview = setup.console.get(&format!("{path}&preview=on"));
+    let id = preview.split_once(r#"name="id" value=""#).unwrap().1.split('"').next().unwrap();
+
+    let trace = || setup.sandbox.run("topic count work --json").assert_success().stdout;
+    let request = setup.console.open("POST", path, "", &format!("records=3000&end=6000&id={id}"));
+    // The expression's process shows that the console has taken the request.
+    until("the redrive starts", TEST_TIMEOUT, || {
+        (setup.console.has_child() || trace().contains("3000")).then_some(())
+    });
+    drop(request);
+    until("the records are sent", TEST_TIMEOUT, || trace().contains("3000").then_some(()));
+}
+
+#[test]
+fn empty_schema_field_means_the_schema_of_the_chosen_topic() {
+    let setup = Setup::new();
+    setup.sandbox.run("topic create orders plain").assert_success();
+    for topic in ["orders", "plain"] {
+        let form = "key=&key_encoding=null&value_encoding=schema&value_schema=&value={\"id\":3}";
+        let (status, body) =
+            setup.console.send("POST", "/produce", &format!("topic={topic}&{form}"));
+        assert!(status == 200 && body.contains("Produced"), "{body}");
+    }
+    let stored = |topic| setup.sandbox.run(&format!("consume {topic} -e")).assert_success().stdout;
+    assert_eq!([stored("orders"), stored("plain")], ["\0\0\0\0\x01\x06\n", "{\"id\":3}\n"]);
+}
+
+#[test]
+fn reset_to_a_later_time_is_refused() {
+    let setup = Setup::new();
+    setup.produce("t", [json!({ "value": "a" })]);
+    setup.sandbox.run("group reset g -t t --to 0 -y").assert_success();
+    let page = setup.console.get("/groups/reset?name=g&to=%2B1h");
+    assert!(page.contains("is in the future") && !page.contains("name=\"plan\""), "{page}");
+    setup
+        .sandbox
+        .run("group reset g --to @+1h -y")
+        .assert_failure(2, &["is in the future", "@-1h"]);
+}

@@ -1,0 +1,150 @@
+//! `klog cluster balance`, and the commands that share its planner.
+
+use std::io::Write as _;
+use std::process::Stdio;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+
+use crate::support::consume_process::ConsumeProcess;
+use crate::support::sandbox::{CommandOutput, Sandbox};
+use crate::support::{TEST_TIMEOUT, until};
+
+/// Returns a cluster whose topic `t` is on all nodes but the last.
+fn grown(nodes_count: usize, topic_flags: &str) -> Sandbox {
+    let sandbox = Sandbox::with_nodes(nodes_count - 1);
+    sandbox.run(&format!("topic create t {topic_flags}")).assert_success();
+    let added = sandbox.cluster("add").assert_success();
+    assert!(added.stderr.contains("'klog cluster balance'"), "{}", added.stderr);
+    sandbox
+}
+
+fn counts(plan: &Value, time: &str, what: &str) -> Vec<u64> {
+    let brokers = plan["brokers"].as_array().unwrap();
+    brokers.iter().map(|broker| broker[time][what].as_u64().unwrap()).collect()
+}
+
+fn is_even(counts: &[u64]) -> bool {
+    counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1
+}
+
+/// `KLOG_TEST_PEER` names four brokers of another Kafka to run this on.
+#[test]
+fn balance_and_drain_lose_no_transaction() {
+    let assignment = format!("--assign {}", ["1:2:3,2:3:1,3:1:2"; 4].join(","));
+    let peer = std::env::var("KLOG_TEST_PEER").ok();
+    let sandbox = if peer.is_some() { Sandbox::new() } else { grown(4, &assignment) };
+    let brokers = peer.clone().unwrap_or_else(|| sandbox.brokers());
+    let run = |words: &str| sandbox.run(&format!("{words} -b {brokers}")).assert_success();
+    if peer.is_some() {
+        run(&format!("topic create t {assignment}"));
+    }
+
+    let is_done = AtomicBool::new(false);
+    let produce_until_done = || {
+        let mut count = 0;
+        while !is_done.load(Ordering::SeqCst) {
+            let words =
+                ["produce", "t", "--txn", "p", "--partitioner", "round-robin", "-b", &brokers];
+            let mut command = sandbox.command(&words);
+            let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+            let lines = String::from_iter((count..count + 120).map(|n| format!("{n}\n")));
+            child.stdin.take().unwrap().write_all(lines.as_bytes()).unwrap();
+            CommandOutput::from_output(&child.wait_with_output().unwrap()).assert_success();
+            count += 120;
+        }
+        count
+    };
+    let move_replicas = || {
+        until("a transaction is committed", TEST_TIMEOUT, || {
+            (run("topic list t --json").json()["topics"][0]["records"].as_u64() > Some(120))
+                .then_some(())
+        });
+        run("cluster balance --throttle 10MB --concurrency 4 -y");
+        let balanced = run("cluster balance --dry-run --json").json();
+        run("cluster balance --drain 3 -y");
+        (balanced, run("cluster balance --drain 3 --dry-run --json").json())
+    };
+    let (moved, count) = std::thread::scope(|scope| {
+        let producer = scope.spawn(produce_until_done);
+        let moved = scope.spawn(move_replicas).join();
+        is_done.store(true, Ordering::SeqCst);
+        (moved, producer.join().unwrap())
+    });
+
+    let (balanced, drained) = moved.unwrap();
+    assert_eq!((&balanced["moves"], &drained["moves"]), (&json!([]), &json!([])));
+    assert!(is_even(&counts(&balanced, "before", "replicas")), "{balanced}");
+    assert!(is_even(&counts(&balanced, "before", "leaders")), "{balanced}");
+    assert_eq!(counts(&drained, "before", "replicas")[2], 0);
+    let read = run("consume t -e").stdout;
+    let mut numbers = Vec::from_iter(read.lines().map(|line| line.parse::<u32>().unwrap()));
+    numbers.sort_unstable();
+    assert_eq!(numbers, Vec::from_iter(0..count));
+    assert_eq!(run("cluster health --json").json()["throttled"], json!([]));
+}
+
+#[test]
+fn second_run_finishes_a_killed_one_and_removes_its_throttle() {
+    let sandbox = grown(2, "-p 4 -r 1");
+    let line = format!("{}\n", "x".repeat(100_000));
+    sandbox.produce("t --partitioner round-robin", &line.repeat(120));
+    let words = ["cluster", "balance", "--throttle", "1kB", "--concurrency", "1", "-y"];
+    let first = ConsumeProcess::spawn(&mut sandbox.command(&words));
+    let moving =
+        || sandbox.run("topic replicas --json").assert_success().json()["partitions"].clone();
+    until("a partition moves", TEST_TIMEOUT, || moving().get(0).cloned());
+    first.signal(Signal::SIGKILL);
+    first.wait();
+    assert_eq!(moving().as_array().unwrap().len(), 1);
+    let health = || sandbox.cluster("health --json").assert_success();
+    assert_eq!(health().json()["throttled"], json!([]));
+
+    sandbox.run("config set leader.replication.throttled.rate=1GB --broker 1").assert_success();
+    sandbox.run("config set follower.replication.throttled.rate=1GB --broker 2").assert_success();
+    until("it has moved", TEST_TIMEOUT, || (moving() == json!([])).then_some(()));
+    assert_eq!(health().json()["throttled"], json!(["t"]));
+    assert!(health().stderr.contains("'klog cluster balance' removes it"));
+
+    let plan = sandbox.cluster("balance -y --json").assert_success().json();
+    assert_eq!(
+        (counts(&plan, "after", "replicas"), &plan["copied_replicas"]),
+        (vec![2, 2], &json!(1))
+    );
+    assert_eq!(health().json()["throttled"], json!([]));
+    let rates = sandbox.run("config get leader.replication.throttled.rate").assert_success().stdout;
+    assert_eq!(rates.matches("default").count(), 2, "{rates}");
+    assert_eq!(sandbox.run("consume t -e").assert_success().stdout, line.repeat(120));
+}
+
+#[test]
+fn own_rate_of_a_broker_is_restored() {
+    let sandbox = grown(2, "-p 2 -r 1");
+    sandbox.run("config set leader.replication.throttled.rate=777000 --broker 1").assert_success();
+    sandbox.cluster("balance --throttle 5MB -y").assert_success();
+    let rates = sandbox.run("config get leader.replication.throttled.rate").assert_success().stdout;
+    assert!(rates.contains("777000") && !rates.contains("5000000"), "{rates}");
+}
+
+#[test]
+fn broker_that_is_down_must_be_started_or_drained() {
+    let sandbox = grown(4, "-p 3 -r 3");
+    sandbox.cluster("stop 3").assert_success();
+    sandbox.cluster("balance -y").assert_failure(1, &["broker 3 has replicas", "--drain 3"]);
+    sandbox.cluster("balance --drain 3,33 -y").assert_failure(1, &["broker 33"]);
+    sandbox.cluster("balance --drain 3,4 -y").assert_failure(1, &["replication factor 3"]);
+    sandbox.cluster("balance --throttle 50").assert_failure(2, &["50MB"]);
+    sandbox.cluster("balance --drain 3 -y").assert_success();
+    let again = sandbox.cluster("balance --drain 3 -y --json").assert_success().json();
+    assert_eq!(counts(&again, "before", "replicas"), [3, 3, 3]);
+}
+
+#[test]
+fn topic_is_spread_over_the_brokers_that_are_named() {
+    let sandbox = grown(4, "-p 8 -r 3");
+    sandbox.run("topic replicas t --on 1,2,3,4 -y").assert_success();
+    let plan = sandbox.cluster("balance --dry-run --json").assert_success().json();
+    assert_eq!(counts(&plan, "before", "replicas"), [6; 4]);
+    assert_eq!(plan["moves"], json!([]));
+}
