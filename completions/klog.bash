@@ -443,7 +443,7 @@ _klog() {
 
     case "${cmd}" in
         klog)
-            opts="-b -X -F -q -v -h -V --help-json --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help --version serve produce consume browse topic group txn schema cluster top console config user quota acl export apply mirror backup restore bench log profile completions links man"
+            opts="-b -X -F -q -v -h -V --help-json --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help --version produce consume cluster browse top console bench topic group txn schema config user quota acl export apply serve mirror backup restore log profile completions links man"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6031,7 +6031,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__produce)
-            opts="-t -k -K -D -H -Z -p -z -l -e -J -I -f -T -b -X -F -q -v -h --topic --key --key-delimiter --delimiter --header --null --partition --partitioner --compression --acks --lines --follow --exclude --offset --exit --progress-topic --multiline --whole --json-lines --input --columns --skip-lines --encoding --generate --count --seed --keys --speed --retime --loop --where --map --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --decimal-mark --date-order --time-zone --registry --format --timestamp --allow-expired --keep-expired --keep-partitions --allow-loss --allow-ambiguous --rate --txn --txn-every --create --grow-if-empty --failed --report --tee --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -D -l -J -f -k -K -H -Z -p -I -e -z -T -b -X -F -q -v -h --topic --delimiter --lines --follow --whole --json-lines --input --encoding --generate --format --key --key-delimiter --header --null --partition --partitioner --where --map --key-field --timestamp-field --header-field --value-schema --key-schema --proto-path --registry --timestamp --columns --skip-lines --decimal-mark --date-order --time-zone --exclude --offset --exit --progress-topic --multiline --count --seed --keys --speed --retime --loop --compression --acks --rate --txn --txn-every --create --grow-if-empty --failed --report --tee --http --allow-expired --keep-expired --keep-partitions --allow-loss --allow-ambiguous --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -6042,6 +6042,46 @@ _klog() {
                     return 0
                     ;;
                 -t)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --delimiter)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -D)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --lines)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -l)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --follow)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --whole)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --input)
+                    COMPREPLY=($(compgen -W "json csv tsv cri docker" -- "${cur}"))
+                    return 0
+                    ;;
+                --encoding)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --format)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -f)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6058,14 +6098,6 @@ _klog() {
                     return 0
                     ;;
                 -K)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --delimiter)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -D)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -6087,82 +6119,6 @@ _klog() {
                     ;;
                 --partitioner)
                     COMPREPLY=($(compgen -W "murmur2 consistent consistent_random fnv1a round-robin random sticky" -- "${cur}"))
-                    return 0
-                    ;;
-                --compression)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -z)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --acks)
-                    COMPREPLY=($(compgen -W "0 1 all" -- "${cur}"))
-                    return 0
-                    ;;
-                --lines)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -l)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --follow)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --exclude)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --offset)
-                    COMPREPLY=($(compgen -W "start beginning end" -- "${cur}"))
-                    return 0
-                    ;;
-                --progress-topic)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --multiline)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --whole)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --input)
-                    COMPREPLY=($(compgen -W "json csv tsv cri docker" -- "${cur}"))
-                    return 0
-                    ;;
-                --columns)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --skip-lines)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --encoding)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --count)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --seed)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --keys)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --speed)
-                    COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 --where)
@@ -6201,6 +6157,22 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --registry)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timestamp)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --columns)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --skip-lines)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --decimal-mark)
                     COMPREPLY=($(compgen -W "point comma" -- "${cur}"))
                     return 0
@@ -6213,20 +6185,48 @@ _klog() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --registry)
+                --exclude)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --format)
+                --offset)
+                    COMPREPLY=($(compgen -W "start beginning end" -- "${cur}"))
+                    return 0
+                    ;;
+                --progress-topic)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                -f)
+                --multiline)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --timestamp)
+                --count)
                     COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --seed)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --keys)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --speed)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --compression)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -z)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --acks)
+                    COMPREPLY=($(compgen -W "0 1 all" -- "${cur}"))
                     return 0
                     ;;
                 --rate)
@@ -10169,4 +10169,4 @@ _klog_live() {
     [[ $flag == = ]] && flag="${COMP_WORDS[COMP_CWORD - 2]}"
     _klog klog "$2" "$flag"
 }
-complete -F _klog_live -o bashdefault -o default klog klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-mirror klog-backup klog-restore klog-bench klog-log klog-profile klog-completions klog-links klog-man
+complete -F _klog_live -o bashdefault -o default klog klog-produce klog-consume klog-cluster klog-browse klog-top klog-console klog-bench klog-topic klog-group klog-txn klog-schema klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-serve klog-mirror klog-backup klog-restore klog-log klog-profile klog-completions klog-links klog-man

@@ -38,68 +38,46 @@ complete -c klog -n "__fish_klog_needs_command" -s q -l quiet -d 'Print only dat
 complete -c klog -n "__fish_klog_needs_command" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_needs_command" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_needs_command" -s V -l version -d 'Print version'
-complete -c klog -n "__fish_klog_needs_command" -f -a "serve" -d 'Run a broker'
 complete -c klog -n "__fish_klog_needs_command" -f -a "produce" -d 'Produce records from stdin or files'
 complete -c klog -n "__fish_klog_needs_command" -f -a "consume" -d 'Consume records and print them to stdout'
+complete -c klog -n "__fish_klog_needs_command" -f -a "cluster" -d 'Run local clusters, inject faults, and inspect any cluster'
 complete -c klog -n "__fish_klog_needs_command" -f -a "browse" -d 'Look at, search and follow records in the terminal'
+complete -c klog -n "__fish_klog_needs_command" -f -a "top" -d 'Monitor throughput, consumer lag, leaders and node status'
+complete -c klog -n "__fish_klog_needs_command" -f -a "console" -d 'Run a web console for topics, records, groups and schemas'
+complete -c klog -n "__fish_klog_needs_command" -f -a "bench" -d 'Benchmark throughput, latency and failover'
 complete -c klog -n "__fish_klog_needs_command" -f -a "topic" -d 'Create, inspect, alter and delete topics'
 complete -c klog -n "__fish_klog_needs_command" -f -a "group" -d 'Inspect consumer and share groups and manage their offsets'
 complete -c klog -n "__fish_klog_needs_command" -f -a "txn" -d 'Inspect and abort transactions'
 complete -c klog -n "__fish_klog_needs_command" -f -a "schema" -d 'Manage schemas, or run a schema registry'
-complete -c klog -n "__fish_klog_needs_command" -f -a "cluster" -d 'Run local clusters, inject faults, and inspect any cluster'
-complete -c klog -n "__fish_klog_needs_command" -f -a "top" -d 'Monitor throughput, consumer lag, leaders and node status'
-complete -c klog -n "__fish_klog_needs_command" -f -a "console" -d 'Run a web console for topics, records, groups and schemas'
 complete -c klog -n "__fish_klog_needs_command" -f -a "config" -d 'Show and change broker configs'
 complete -c klog -n "__fish_klog_needs_command" -f -a "user" -d 'Manage SCRAM users'
 complete -c klog -n "__fish_klog_needs_command" -f -a "quota" -d 'Manage client quotas'
 complete -c klog -n "__fish_klog_needs_command" -f -a "acl" -d 'Manage access control lists (ACLs)'
 complete -c klog -n "__fish_klog_needs_command" -f -a "export" -d 'Print topics, users, ACLs, quotas and schemas as YAML'
 complete -c klog -n "__fish_klog_needs_command" -f -a "apply" -d 'Make a cluster match YAML files'
+complete -c klog -n "__fish_klog_needs_command" -f -a "serve" -d 'Run a broker'
 complete -c klog -n "__fish_klog_needs_command" -f -a "mirror" -d 'Copy topics, configs and group offsets to another cluster'
 complete -c klog -n "__fish_klog_needs_command" -f -a "backup" -d 'Save records, groups, schemas and ACLs to a directory'
 complete -c klog -n "__fish_klog_needs_command" -f -a "restore" -d 'Write a backup to a cluster, as of any moment'
-complete -c klog -n "__fish_klog_needs_command" -f -a "bench" -d 'Benchmark throughput, latency and failover'
 complete -c klog -n "__fish_klog_needs_command" -f -a "log" -d 'Dump, verify and repair log segments offline'
 complete -c klog -n "__fish_klog_needs_command" -f -a "profile" -d 'Manage connection profiles (brokers and client properties)'
 complete -c klog -n "__fish_klog_needs_command" -f -a "completions" -d 'Print a shell completion script'
 complete -c klog -n "__fish_klog_needs_command" -f -a "links" -d 'Create a klog-SUBCOMMAND symlink for each subcommand'
 complete -c klog -n "__fish_klog_needs_command" -f -a "man" -d 'Write the man pages to a directory'
-complete -c klog -n "__fish_klog_using_subcommand serve" -s c -l config -d 'Read a YAML or .properties config file' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l set -d 'Set a Kafka broker config (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l node-id -d 'Node ID [default: 1]' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l listen -d 'Client listener [default: 127.0.0.1:9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l advertise -d 'Address advertised to clients' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l internal-listen -d 'Listener for traffic between nodes' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l peers -d 'Controller quorum voters (1, 3 or 5)' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l first-user -d 'Create a super user if no user exists' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l data -d 'Data directory [default: ./klog-data]' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l http -d 'Serve /metrics, /healthz and /readyz' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-listen -d 'Also run a schema registry' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-tls-cert -d 'Certificate for HTTPS on the registry' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-tls-key -d 'PEM private key, if in a separate file' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l log-level -d 'Log level [default: info]' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l log-format -d 'Log format [default: text]' -r -f -a "text\t''
-json\t''"
-complete -c klog -n "__fish_klog_using_subcommand serve" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand serve" -l env -d 'Read configs from KAFKA_* variables'
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-authorize -d 'Apply the ACLs to the registry; needs SASL'
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-no-authorize -d 'Make the registry ignore the ACLs'
-complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-read-only -d 'Reject all changes to the registry'
-complete -c klog -n "__fish_klog_using_subcommand serve" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand serve" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand serve" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand serve" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand serve" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s t -l topic -d 'Same as the TOPIC argument' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -s D -l delimiter -d 'Record delimiter [default: \\n]' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -s l -l lines -d 'Read from these files (- for stdin)' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l follow -d 'Ship the lines of growing files exactly once' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l whole -d 'Send each file as one record' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l input -d 'Read values from json, csv, tsv, cri or docker' -r -f -a "json\t''
+csv\t''
+tsv\t''
+cri\t''
+docker\t''"
+complete -c klog -n "__fish_klog_using_subcommand produce" -l encoding -d 'Encoding of the input [default: utf-8]' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -s f -l format -d 'Parse the input with a format string' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s k -l key -d 'Key for records that have none in the input' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s K -l key-delimiter -d 'Split each line into key and value at DELIM' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -s D -l delimiter -d 'Record delimiter [default: \\n]' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s H -l header -d 'Add a header to every record (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s p -l partition -d 'Send every record to this partition' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l partitioner -d 'Partitioner [default: murmur2]' -r -f -a "murmur2\t''
@@ -109,31 +87,6 @@ fnv1a\t''
 round-robin\t''
 random\t''
 sticky\t''"
-complete -c klog -n "__fish_klog_using_subcommand produce" -s z -l compression -d 'Compression: none, gzip, snappy, lz4 or zstd' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l acks -d 'Required acks: 0, 1 or all [default: all]' -r -f -a "0\t''
-1\t''
-all\t''"
-complete -c klog -n "__fish_klog_using_subcommand produce" -s l -l lines -d 'Read from these files (- for stdin)' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l follow -d 'Ship the lines of growing files exactly once' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l exclude -d 'With --follow, leave out these files (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l offset -d 'With --follow, begin at the files\' start or end' -r -f -a "start\t''
-beginning\t''
-end\t''"
-complete -c klog -n "__fish_klog_using_subcommand produce" -l progress-topic -d 'With --follow, store the positions in TOPIC' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l multiline -d 'Start a record only at a line that matches REGEX' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l whole -d 'Send each file as one record' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l input -d 'Read values from json, csv, tsv, cri or docker' -r -f -a "json\t''
-csv\t''
-tsv\t''
-cri\t''
-docker\t''"
-complete -c klog -n "__fish_klog_using_subcommand produce" -l columns -d 'Column names of CSV or TSV without a header' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l skip-lines -d 'Skip N lines at the start of CSV or TSV' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l encoding -d 'Encoding of the input [default: utf-8]' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l count -d 'Stop after N records' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l seed -d 'With --generate, make the same records each time' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l keys -d 'With --generate, use N different keys' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l speed -d 'Replay with the gaps between the timestamps' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l where -d 'Only records for which a jq expression is true' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l map -d 'Edit each record with a jq expression' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l key-field -d 'With --input, take the key from this field' -r
@@ -142,14 +95,29 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l header-field -d 'W
 complete -c klog -n "__fish_klog_using_subcommand produce" -l value-schema -d 'Encode values: FILE, SUBJECT[:VERSION] or id:N' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l key-schema -d 'Encode keys, like --value-schema' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -s I -l proto-path -d 'Look for .proto imports in DIR (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp -d 'Timestamp for every record' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l columns -d 'Column names of CSV or TSV without a header' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l skip-lines -d 'Skip N lines at the start of CSV or TSV' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l decimal-mark -d 'Decimal mark of CSV numbers: point or comma' -r -f -a "point\t''
 comma\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -l date-order -d 'Order of dates such as 2/3/2026: dmy or mdy' -r -f -a "dmy\t''
 mdy\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -l time-zone -d 'Zone of timestamps without a UTC offset' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l registry -d 'Schema registry' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -s f -l format -d 'Parse the input with a format string' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -l timestamp -d 'Timestamp for every record' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l exclude -d 'With --follow, leave out these files (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l offset -d 'With --follow, begin at the files\' start or end' -r -f -a "start\t''
+beginning\t''
+end\t''"
+complete -c klog -n "__fish_klog_using_subcommand produce" -l progress-topic -d 'With --follow, store the positions in TOPIC' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l multiline -d 'Start a record only at a line that matches REGEX' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l count -d 'Stop after N records' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l seed -d 'With --generate, make the same records each time' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l keys -d 'With --generate, use N different keys' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l speed -d 'Replay with the gaps between the timestamps' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -s z -l compression -d 'Compression: none, gzip, snappy, lz4 or zstd' -r
+complete -c klog -n "__fish_klog_using_subcommand produce" -l acks -d 'Required acks: 0, 1 or all [default: all]' -r -f -a "0\t''
+1\t''
+all\t''"
 complete -c klog -n "__fish_klog_using_subcommand produce" -l rate -d 'Send at most N records per second' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l txn -d 'Send all input in one transaction' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l txn-every -d 'With --txn, commit after every N records' -r
@@ -164,19 +132,19 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l profile -d 'Use th
 complete -c klog -n "__fish_klog_using_subcommand produce" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand produce" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand produce" -s Z -l null -d 'Send empty values as null (tombstones)'
-complete -c klog -n "__fish_klog_using_subcommand produce" -s e -l exit -d 'With --follow, ship the lines that exist and exit'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s J -l json-lines -d 'Read records as printed by \'klog consume -J\''
 complete -c klog -n "__fish_klog_using_subcommand produce" -l generate -d 'Generate records from a schema or an example'
+complete -c klog -n "__fish_klog_using_subcommand produce" -s Z -l null -d 'Send empty values as null (tombstones)'
+complete -c klog -n "__fish_klog_using_subcommand produce" -s e -l exit -d 'With --follow, ship the lines that exist and exit'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l retime -d 'Give each record the time at which it is sent'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l loop -d 'Repeat the files until interrupted'
+complete -c klog -n "__fish_klog_using_subcommand produce" -l grow-if-empty -d 'Add the input\'s partitions to an unused topic'
+complete -c klog -n "__fish_klog_using_subcommand produce" -s T -l tee -d 'Also copy the values to stdout'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-expired -d 'Write records that are past the retention'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-expired -d 'Set retention.ms=-1 if a record is past it'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l keep-partitions -d 'Keep the input\'s partitions in a compacted topic'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-loss -d 'Write even if records would be lost or misread'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-ambiguous -d 'Accept CSV or TSV that may be misread'
-complete -c klog -n "__fish_klog_using_subcommand produce" -l grow-if-empty -d 'Add the input\'s partitions to an unused topic'
-complete -c klog -n "__fish_klog_using_subcommand produce" -s T -l tee -d 'Also copy the values to stdout'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s q -l quiet -d 'Print only data and errors'
@@ -253,6 +221,521 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l no-headers -d 'Omi
 complete -c klog -n "__fish_klog_using_subcommand consume" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "run" -d 'Run a command against a temporary cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "status" -d 'Show the state of each node in a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "list" -d 'List local clusters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "logs" -d 'Print the log output of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "trace" -d 'Stream the client requests to a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "issuer" -d 'Serve OAuth tokens for a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "down" -d 'Stop a local cluster and keep its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "rm" -d 'Delete a local cluster and all its data'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "start" -d 'Start stopped nodes on their previous ports'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "restart" -d 'Restart nodes gracefully'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "add" -d 'Add a node to a running cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "snapshot" -d 'Save and restore the data of a local cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "reset" -d 'Empty a local cluster and load its cluster file again'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "resume" -d 'Resume paused nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "partition" -d 'Create a network partition between two sets of nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "fault" -d 'Inject errors, delays and disconnects into client requests'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "heal" -d 'Remove network faults and request faults'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "health" -d 'Check any cluster for missing brokers and replicas'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "balance" -d 'Even out replicas, leaders and bytes, or drain brokers'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "elect" -d 'Run a preferred or unclean leader election'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "quorum" -d 'Show any cluster\'s controller quorum, or change its voters'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "unregister" -d 'Remove a retired broker from any cluster\'s metadata'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s n -l nodes -d 'Number of nodes [default: 3 for a new cluster]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l name -d 'Same as the NAME argument' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l data -d 'Parent of the nodes\' data directories' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l port -d 'Port of the first node [default: 9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l sasl -d 'Require SASL, with a generated user' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l expose -d 'Add a listener that containers reach at HOST' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l with -d 'Also run services: registry, console' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l without -d 'Turn off saved options or services' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l set -d 'Set a broker config on every node (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l unset -d 'Remove a saved broker config (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s d -l detach -d 'Run the cluster in the background'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l tls -d 'Require TLS, with a generated CA and certificate'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l registry-authorize -d 'Run a schema registry that applies the ACLs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s y -l yes -d 'Do not ask if the configs may shorten retention'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l dry-run -d 'Only show what a Compose file would start'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s n -l nodes -d 'Number of nodes [default: 3, or 1 with --hold]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l port -d 'Port of the first node [default: auto]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l first-node-id -d 'ID of the first node [default: 1]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l sasl -d 'Require SASL, with a generated user' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l expose -d 'Add a listener that containers reach at HOST' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l with -d 'Also run services: registry, console' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l without -d 'Turn off saved options or services' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l set -d 'Set a broker config on every node (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l topic -d 'Create a topic (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l tls -d 'Require TLS, with a generated CA and certificate'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l registry-authorize -d 'Run a schema registry that applies the ACLs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l hold -d 'Run no command: print JSON and wait for stdin to end'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l watch -d 'Refresh every second'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l tail -d 'Print only the last LINES lines of each node' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s f -l follow -d 'Keep printing new lines'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l api -d 'Match this API, e.g. Produce' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s t -l topic -d 'Match this topic' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s p -l partition -d 'Match this partition' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s g -l group -d 'Match this group' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l txn-id -d 'Match this transactional id' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l client-id -d 'Match this client.id' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l node -d 'Match requests to this node' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s a -l all -d 'Also show heartbeats and empty fetches'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l listen -d 'Address to listen on [default: 127.0.0.1:0]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l tls-cert -d 'Serve HTTPS with this PEM certificate and key' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l dry-run -d 'Show what would be deleted'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'Restart one node at a time'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l port -d 'Port of the new node [default: auto]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l dry-run -d 'Show the reassignments without making them'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "save" -d 'Save records, offsets, schemas, users and configs'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "restore" -d 'Replace all data with a snapshot'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "list" -d 'List the snapshots'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "delete" -d 'Delete a snapshot'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'How long to wait for consumers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l keep-topics -d 'Only delete records, so that clients can stay open'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l hang -d 'Leave client connections open'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l clients -d 'Also block client traffic'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s p -l partition -d 'Partition to corrupt' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s o -l offset -d 'Corrupt the batch at this offset' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s y -l yes -d 'Do not ask before corrupting the only replica'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "add" -d 'Inject a fault into matching client requests'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "list" -d 'List the request faults and their hit counts'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "remove" -d 'Remove request faults'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "clear" -d 'Remove all request faults'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l name -d 'Local cluster name' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l allow-unknown -d 'Exit with 0 if nothing is known to be unhealthy'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l apis -d 'Also list the API versions that each broker supports'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l drain -d 'Move all replicas off these brokers, e.g. 3 or 3,4' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l throttle -d 'Limit the copying of each broker to this size per second, e.g. 50MB' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l concurrency -d 'Copy this many partitions at a time [default: 10]' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l dry-run -d 'Show the changes without making them'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l unclean -d 'Allow a leader from outside the ISR (can lose data)'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l dry-run -d 'Show the candidates without electing them'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -f -a "add" -d 'Promote a node of a klog cluster to a voter'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -f -a "remove" -d 'Make a voter of a klog cluster an observer'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s y -l yes -d 'Do not ask for confirmation'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s p -l partition -d 'Only this partition' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -l where -d 'Only records for which a jq expression is true' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -l key -d 'Only records with exactly this key' -r
@@ -282,6 +765,136 @@ complete -c klog -n "__fish_klog_using_subcommand browse" -l no-headers -d 'Omit
 complete -c klog -n "__fish_klog_using_subcommand browse" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand top" -s t -l topic -d 'Show only this topic (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l interval -d 'Sampling and refresh interval [default: 1s]' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand top" -s r -l regex -d 'Treat topic names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand top" -s i -l internal -d 'Include internal topics'
+complete -c klog -n "__fish_klog_using_subcommand top" -l once -d 'Print one snapshot and exit, even on a terminal'
+complete -c klog -n "__fish_klog_using_subcommand top" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand top" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand top" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand top" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand console" -l listen -d 'Listen address [default: 127.0.0.1:8080]' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l session-timeout -d 'Sign users out after this time [default: 8h]' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l public-url -d 'URL at which a proxy serves the console' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l tls-cert -d 'Serve HTTPS with this certificate' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l tls-key -d 'PEM private key, if not in the --tls-cert file' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand console" -l read-only -d 'Reject all changes'
+complete -c klog -n "__fish_klog_using_subcommand console" -l login -d 'Let each person sign in as their Kafka user'
+complete -c klog -n "__fish_klog_using_subcommand console" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand console" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand console" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand console" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand console" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "produce" -d 'Measure producer throughput and acknowledgement latency'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "consume" -d 'Measure consumer throughput'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "latency" -d 'Measure end-to-end latency from producer to consumer'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "failover" -d 'Measure how long writes stall when a partition leader is killed'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s p -l partitions -d 'Number of partitions of a new topic [default: 1]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s r -l replicas -d 'Replication factor of a new topic' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s c -l count -d 'Number of records [default: 1000000]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l size -d 'Value size in bytes [default: 100]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l acks -d 'Required acks: 0, 1 or all [default: all]' -r -f -a "0\t''
+1\t''
+all\t''"
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s z -l compression -d 'none, gzip, snappy, lz4 or zstd [default: none]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l rate -d 'Records per second [default: unlimited]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s p -l partitions -d 'Number of partitions of a new topic [default: 1]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s r -l replicas -d 'Replication factor of a new topic' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s c -l count -d 'Number of records [default: 1000000]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l size -d 'Value size in bytes [default: 100]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s z -l compression -d 'none, gzip, snappy, lz4 or zstd [default: none]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s p -l partitions -d 'Number of partitions of a new topic [default: 1]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s r -l replicas -d 'Replication factor of a new topic' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l size -d 'Value size in bytes [default: 100]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l acks -d 'Required acks: 0, 1 or all [default: all]' -r -f -a "0\t''
+1\t''
+all\t''"
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s c -l count -d 'Number of records [default: 10000]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l rate -d 'Records per second [default: 1000]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l rounds -d 'Number of leaders to kill [default: 5]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l rate -d 'Records per second [default: 500]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l size -d 'Value size in bytes [default: 100]' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l name -d 'Local cluster whose nodes are killed' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1070,558 +1683,6 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "run" -d 'Run a command against a temporary cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "status" -d 'Show the state of each node in a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "list" -d 'List local clusters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "logs" -d 'Print the log output of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "trace" -d 'Stream the client requests to a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "issuer" -d 'Serve OAuth tokens for a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "down" -d 'Stop a local cluster and keep its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "rm" -d 'Delete a local cluster and all its data'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "stop" -d 'Stop nodes gracefully, transferring leadership first'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "start" -d 'Start stopped nodes on their previous ports'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "restart" -d 'Restart nodes gracefully'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "add" -d 'Add a node to a running cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "decommission" -d 'Reassign a node\'s partitions, then remove it permanently'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "snapshot" -d 'Save and restore the data of a local cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "reset" -d 'Empty a local cluster and load its cluster file again'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "kill" -d 'Kill nodes to simulate a crash (SIGKILL)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "pause" -d 'Pause nodes to simulate a hang (SIGSTOP)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "resume" -d 'Resume paused nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "isolate" -d 'Isolate nodes from the rest of the cluster'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "partition" -d 'Create a network partition between two sets of nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "delay" -d 'Delay the messages that a node sends to other nodes'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "corrupt" -d 'Corrupt a record batch on one node\'s disk'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "fault" -d 'Inject errors, delays and disconnects into client requests'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "heal" -d 'Remove network faults and request faults'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "health" -d 'Check any cluster for missing brokers and replicas'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "info" -d 'Show any cluster\'s brokers, controller, features and APIs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "balance" -d 'Even out replicas, leaders and bytes, or drain brokers'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "elect" -d 'Run a preferred or unclean leader election'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "quorum" -d 'Show any cluster\'s controller quorum, or change its voters'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "unregister" -d 'Remove a retired broker from any cluster\'s metadata'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s n -l nodes -d 'Number of nodes [default: 3 for a new cluster]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l name -d 'Same as the NAME argument' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l data -d 'Parent of the nodes\' data directories' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l port -d 'Port of the first node [default: 9092]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l sasl -d 'Require SASL, with a generated user' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l expose -d 'Add a listener that containers reach at HOST' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l with -d 'Also run services: registry, console' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l without -d 'Turn off saved options or services' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l set -d 'Set a broker config on every node (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l unset -d 'Remove a saved broker config (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s d -l detach -d 'Run the cluster in the background'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l tls -d 'Require TLS, with a generated CA and certificate'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l registry-authorize -d 'Run a schema registry that applies the ACLs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s y -l yes -d 'Do not ask if the configs may shorten retention'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l dry-run -d 'Only show what a Compose file would start'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s n -l nodes -d 'Number of nodes [default: 3, or 1 with --hold]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l port -d 'Port of the first node [default: auto]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l first-node-id -d 'ID of the first node [default: 1]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l sasl -d 'Require SASL, with a generated user' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l expose -d 'Add a listener that containers reach at HOST' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l with -d 'Also run services: registry, console' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l without -d 'Turn off saved options or services' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l set -d 'Set a broker config on every node (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l topic -d 'Create a topic (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l tls -d 'Require TLS, with a generated CA and certificate'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l registry-authorize -d 'Run a schema registry that applies the ACLs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l hold -d 'Run no command: print JSON and wait for stdin to end'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l watch -d 'Refresh every second'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l tail -d 'Print only the last LINES lines of each node' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s f -l follow -d 'Keep printing new lines'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l api -d 'Match this API, e.g. Produce' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s t -l topic -d 'Match this topic' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s p -l partition -d 'Match this partition' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s g -l group -d 'Match this group' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l txn-id -d 'Match this transactional id' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l client-id -d 'Match this client.id' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l node -d 'Match requests to this node' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s a -l all -d 'Also show heartbeats and empty fetches'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l listen -d 'Address to listen on [default: 127.0.0.1:0]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l tls-cert -d 'Serve HTTPS with this PEM certificate and key' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s f -l file -d 'Select the cluster of a cluster.yaml or Compose file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l dry-run -d 'Show what would be deleted'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'Restart one node at a time'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l port -d 'Port of the new node [default: auto]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l dry-run -d 'Show the reassignments without making them'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "save" -d 'Save records, offsets, schemas, users and configs'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "restore" -d 'Replace all data with a snapshot'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "list" -d 'List the snapshots'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "delete" -d 'Delete a snapshot'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l timeout -d 'How long to wait for consumers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l keep-topics -d 'Only delete records, so that clients can stay open'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l hang -d 'Leave client connections open'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l clients -d 'Also block client traffic'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s p -l partition -d 'Partition to corrupt' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s o -l offset -d 'Corrupt the batch at this offset' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s y -l yes -d 'Do not ask before corrupting the only replica'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "add" -d 'Inject a fault into matching client requests'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "list" -d 'List the request faults and their hit counts'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "remove" -d 'Remove request faults'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "clear" -d 'Remove all request faults'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l name -d 'Local cluster name' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l allow-unknown -d 'Exit with 0 if nothing is known to be unhealthy'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l apis -d 'Also list the API versions that each broker supports'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l drain -d 'Move all replicas off these brokers, e.g. 3 or 3,4' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l throttle -d 'Limit the copying of each broker to this size per second, e.g. 50MB' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l concurrency -d 'Copy this many partitions at a time [default: 10]' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l dry-run -d 'Show the changes without making them'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l unclean -d 'Allow a leader from outside the ISR (can lose data)'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l dry-run -d 'Show the candidates without electing them'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -f -a "add" -d 'Promote a node of a klog cluster to a voter'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -f -a "remove" -d 'Make a voter of a klog cluster an observer'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s y -l yes -d 'Do not ask for confirmation'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand top" -s t -l topic -d 'Show only this topic (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -l interval -d 'Sampling and refresh interval [default: 1s]' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand top" -s r -l regex -d 'Treat topic names as regular expressions'
-complete -c klog -n "__fish_klog_using_subcommand top" -s i -l internal -d 'Include internal topics'
-complete -c klog -n "__fish_klog_using_subcommand top" -l once -d 'Print one snapshot and exit, even on a terminal'
-complete -c klog -n "__fish_klog_using_subcommand top" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand top" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand top" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand top" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand console" -l listen -d 'Listen address [default: 127.0.0.1:8080]' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l session-timeout -d 'Sign users out after this time [default: 8h]' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l public-url -d 'URL at which a proxy serves the console' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l tls-cert -d 'Serve HTTPS with this certificate' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l tls-key -d 'PEM private key, if not in the --tls-cert file' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l registry -d 'Schema registry' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand console" -l read-only -d 'Reject all changes'
-complete -c klog -n "__fish_klog_using_subcommand console" -l login -d 'Let each person sign in as their Kafka user'
-complete -c klog -n "__fish_klog_using_subcommand console" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand console" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand console" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand console" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand console" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1960,6 +2021,38 @@ complete -c klog -n "__fish_klog_using_subcommand apply" -l no-headers -d 'Omit 
 complete -c klog -n "__fish_klog_using_subcommand apply" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand apply" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand apply" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand serve" -s c -l config -d 'Read a YAML or .properties config file' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l set -d 'Set a Kafka broker config (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l node-id -d 'Node ID [default: 1]' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l listen -d 'Client listener [default: 127.0.0.1:9092]' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l advertise -d 'Address advertised to clients' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l internal-listen -d 'Listener for traffic between nodes' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l peers -d 'Controller quorum voters (1, 3 or 5)' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l first-user -d 'Create a super user if no user exists' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l data -d 'Data directory [default: ./klog-data]' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l http -d 'Serve /metrics, /healthz and /readyz' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-listen -d 'Also run a schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-tls-cert -d 'Certificate for HTTPS on the registry' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-tls-key -d 'PEM private key, if in a separate file' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l log-level -d 'Log level [default: info]' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l log-format -d 'Log format [default: text]' -r -f -a "text\t''
+json\t''"
+complete -c klog -n "__fish_klog_using_subcommand serve" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand serve" -l env -d 'Read configs from KAFKA_* variables'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-authorize -d 'Apply the ACLs to the registry; needs SASL'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-no-authorize -d 'Make the registry ignore the ACLs'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-read-only -d 'Reject all changes to the registry'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand serve" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand serve" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand serve" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand serve" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s t -l topic -d 'Mirror only this topic (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l exclude -d 'Leave out matching topics (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l prefix -d 'Put this before each topic\'s name in the target' -r
@@ -2011,7 +2104,7 @@ complete -c klog -n "__fish_klog_using_subcommand backup" -l no-headers -d 'Omit
 complete -c klog -n "__fish_klog_using_subcommand backup" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand backup" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand restore" -l until -d 'Restore the state of this moment [default: the last run\'s]' -r
+complete -c klog -n "__fish_klog_using_subcommand restore" -l until -d 'Restore this moment [default: the last run]' -r
 complete -c klog -n "__fish_klog_using_subcommand restore" -s t -l topic -d 'Only this topic (repeatable) [default: all]' -r
 complete -c klog -n "__fish_klog_using_subcommand restore" -l exclude -d 'Leave out matching topics (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand restore" -l groups -d 'Only the offsets of matching groups (repeatable)' -r
@@ -2041,99 +2134,6 @@ complete -c klog -n "__fish_klog_using_subcommand restore" -l no-headers -d 'Omi
 complete -c klog -n "__fish_klog_using_subcommand restore" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand restore" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand restore" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "produce" -d 'Measure producer throughput and acknowledgement latency'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "consume" -d 'Measure consumer throughput'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "latency" -d 'Measure end-to-end latency from producer to consumer'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "failover" -d 'Measure how long writes stall when a partition leader is killed'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s p -l partitions -d 'Number of partitions of a new topic [default: 1]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s r -l replicas -d 'Replication factor of a new topic' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s c -l count -d 'Number of records [default: 1000000]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l size -d 'Value size in bytes [default: 100]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l acks -d 'Required acks: 0, 1 or all [default: all]' -r -f -a "0\t''
-1\t''
-all\t''"
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s z -l compression -d 'none, gzip, snappy, lz4 or zstd [default: none]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l rate -d 'Records per second [default: unlimited]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s p -l partitions -d 'Number of partitions of a new topic [default: 1]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s r -l replicas -d 'Replication factor of a new topic' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s c -l count -d 'Number of records [default: 1000000]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l size -d 'Value size in bytes [default: 100]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s z -l compression -d 'none, gzip, snappy, lz4 or zstd [default: none]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s p -l partitions -d 'Number of partitions of a new topic [default: 1]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s r -l replicas -d 'Replication factor of a new topic' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l size -d 'Value size in bytes [default: 100]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l acks -d 'Required acks: 0, 1 or all [default: all]' -r -f -a "0\t''
-1\t''
-all\t''"
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s c -l count -d 'Number of records [default: 10000]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l rate -d 'Records per second [default: 1000]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l rounds -d 'Number of leaders to kill [default: 5]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l rate -d 'Records per second [default: 500]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l size -d 'Value size in bytes [default: 100]' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l name -d 'Local cluster whose nodes are killed' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s b -l brokers -d 'Bootstrap brokers' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s F -l properties -d 'Read brokers and client properties from a file' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l profile -d 'Use the brokers and client properties of this profile' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l address-map -d 'Reach a broker at another address (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l json -d 'Print results and errors as JSON'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s q -l quiet -d 'Print only data and errors'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s v -l verbose -d 'Print more detail'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -2330,6 +2330,6 @@ function __klog_has_names
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
 complete -c klog -n __klog_has_names -l api -l backlog -l compression -l config -l dead-letter -l deserializer -l error -l group -l log-level -l name -l offset -l port -l profile -l progress-topic -l property -l sasl -l set -l share -l to -l topic -l unset -l with -l without -s X -s c -s g -s o -s s -s t -s z -x -a '$__klog_names'
-for link in klog-serve klog-produce klog-consume klog-browse klog-topic klog-group klog-txn klog-schema klog-cluster klog-top klog-console klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-mirror klog-backup klog-restore klog-bench klog-log klog-profile klog-completions klog-links klog-man
+for link in klog-produce klog-consume klog-cluster klog-browse klog-top klog-console klog-bench klog-topic klog-group klog-txn klog-schema klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-serve klog-mirror klog-backup klog-restore klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end

@@ -111,7 +111,7 @@ fn records_that_cannot_be_decoded_are_the_same_on_every_route() {
         assert_eq!(offsets(&setup.run_command("dlt", query)), listed, "{query}");
         assert_eq!(offsets(&setup.export("dlt", query)), listed, "{query}");
     }
-    for query in ["in=where&q=.value.id>9", "in=value&q=id"] {
+    for query in ["in=where&q=.value.id%3E9", "in=value&q=id"] {
         let listed = setup.listed("dlt", query);
         assert!(!listed.is_empty() && listed.is_disjoint(&broken), "{query}");
         assert_eq!(offsets(&setup.run_command("dlt", query)), listed, "{query}");

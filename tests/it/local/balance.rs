@@ -148,3 +148,32 @@ fn topic_is_spread_over_the_brokers_that_are_named() {
     assert_eq!(counts(&plan, "before", "replicas"), [6; 4]);
     assert_eq!(plan["moves"], json!([]));
 }
+
+#[test]
+fn drain_replaces_the_copies_to_a_dead_broker() {
+    let sandbox = grown(4, "-p 4 -r 2");
+    sandbox.cluster("stop 4").assert_success();
+    sandbox.run("topic replicas t -p 0 --assign 1:4 --no-wait -y").assert_success();
+    sandbox.cluster("balance --drain 4 -y").assert_success();
+    assert_eq!(sandbox.run("topic replicas --json").json()["partitions"], json!([]));
+    let after = sandbox.cluster("balance --dry-run --json").assert_success().json();
+    assert_eq!(counts(&after, "before", "replicas").iter().sum::<u64>(), 8);
+}
+
+#[test]
+fn topic_that_is_created_during_a_drain_is_drained_too() {
+    let sandbox = Sandbox::with_nodes(2);
+    sandbox.run("topic create t --assign 2").assert_success();
+    sandbox.produce("t", &format!("{}\n", "x".repeat(100_000)).repeat(60));
+    let words = ["cluster", "balance", "--drain", "2", "--throttle", "1kB", "-y"];
+    let drain = ConsumeProcess::spawn(&mut sandbox.command(&words));
+    until("a partition moves", TEST_TIMEOUT, || {
+        sandbox.run("topic replicas --json").json()["partitions"].get(0).cloned()
+    });
+    sandbox.run("topic create late --assign 2").assert_success();
+    sandbox.run("config set leader.replication.throttled.rate=1GB --broker 2").assert_success();
+    sandbox.run("config set follower.replication.throttled.rate=1GB --broker 1").assert_success();
+    assert_eq!(drain.wait().0, Some(0));
+    let after = sandbox.cluster("balance --dry-run --json").assert_success().json();
+    assert_eq!(counts(&after, "before", "replicas")[1], 0);
+}

@@ -39,6 +39,7 @@ fn top_shows_a_record_above_the_high_watermark() {
     sandbox.run("topic create t --assign 1:2 -c min.insync.replicas=2").assert_success();
     sandbox.cluster("stop 2").assert_success();
     sandbox.produce("t --acks 1", "a\n");
+    assert_eq!(sandbox.run("topic list --idle 30d --json").json()["topics"], json!([]));
     let mut top = Terminal::with_size(sandbox.command(&["top", "--interval", "100ms"]), 140, 30);
     top.wait_for_text("1/2");
     top.press("v");
@@ -68,7 +69,7 @@ fn rebalance_has_its_reason_in_the_log_and_the_description() {
         let group = &group["groups"][0];
         assert!(group["epoch"].as_i64() >= Some(3), "{group}");
         let reason = group["last_rebalance"]["reason"].as_str().unwrap();
-        assert!(reason.contains(" joined") && reason.contains(" left"), "{reason}");
+        assert!(reason.contains(" joined, after ") && reason.contains(" left"), "{reason}");
         wait_for_log(&sandbox, &[1], reason);
     }
     wait_for_log(&sandbox, &[1], "left: the consumer is closed");

@@ -36,6 +36,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/admin/balance/", &["cluster balance"]),
     ("tools/admin/lag.rs", &["mirror"]),
     ("tools/admin/listeners.rs", &["serve"]),
+    ("tools/admin/required_acls.rs", &["acl add"]),
     ("tools/admin/reset.rs", &["group reset"]),
     ("tools/copy/backup/", &["backup", "restore"]),
     ("tools/copy/mirror/", &["mirror"]),

@@ -33,7 +33,7 @@ struct RestoreArgs {
     /// Directory that 'klog backup' has written
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Restore the state of this moment [default: the last run's]
+    /// Restore this moment [default: the last run]
     ///
     /// A date and time such as '2027-01-05 14:00', or a duration before now such as -2h.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time)]

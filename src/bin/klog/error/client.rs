@@ -252,6 +252,11 @@ fn hint_for_code(code: ErrorCode) -> Option<&'static str> {
              cluster quorum'); the request may still be applied once a controller is elected",
         ),
         (
+            ErrorCode::OffsetNotAvailable,
+            "a new leader cannot tell what is committed until min.insync.replicas replicas are in \
+             sync; start those that 'klog topic describe --replicas' shows as offline",
+        ),
+        (
             ErrorCode::NotEnoughReplicas,
             "the ISR is smaller than min.insync.replicas; see 'klog topic describe'",
         ),

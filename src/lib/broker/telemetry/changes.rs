@@ -111,9 +111,9 @@ pub fn log_rebalances(node: BrokerId, records: &[group::Record], groups: &group:
                     "group rebalanced"
                 );
             }
-            group::Record::Targets(id, Some(assignment)) => {
+            group::Record::Consumers(id, Some(state)) => {
                 let group = format!("{id:.255}");
-                let epoch = assignment.epoch.get();
+                let epoch = state.epoch.get();
                 tracing::info!(
                     target: GROUP_LOG, node, group, protocol = "consumer", epoch,
                     reason = reason_of(id),

@@ -1,6 +1,8 @@
 //! `klog cluster balance`: evens out the replicas, leaders and bytes of any cluster's brokers.
 
+use klog::client::{ClientError, Topics};
 use klog::internal::config::parse_size;
+use klog::internal::tools::CancellationToken;
 use klog::internal::tools::admin::balance::{Balance, Load, Pace, Throttles};
 use klog::internal::tools::admin::reassignment::ReplicaChange;
 use klog::types::BrokerId;
@@ -10,7 +12,7 @@ use crate::args::{self, ConfirmArgs, InvalidValue};
 use crate::cmd::topic::{ChangeKey, parse_brokers};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output::Unit;
 use crate::output::report::{Row, count_of, format_size, list_of, or_dash};
 use crate::process::signals;
@@ -18,6 +20,8 @@ use crate::session::Session;
 
 /// A lower rate is most likely a number without its unit.
 const RATE_MIN: u64 = 1000;
+/// The most plans in one run.
+const ROUNDS_MAX: usize = 4;
 
 #[derive(clap::Args)]
 struct BalanceArgs {
@@ -131,7 +135,7 @@ fn run(args: BalanceArgs, ctx: &Context) -> anyhow::Result<()> {
         session
             .confirm(&format!("Balance the cluster: {}?", steps.join(", ")), args.confirm.yes)?;
         let pace = Pace { partitions_max: args.concurrency, rate: args.throttle };
-        execute(&session, &plan, throttles, pace)?;
+        execute_until_current(&session, &plan, throttles, pace, &drained)?;
         result.applied = true;
         out.info(match drained.as_slice() {
             [] => "the cluster is balanced".to_owned(),
@@ -162,10 +166,43 @@ fn describe_steps(plan: &Balance, throttles: &Throttles, result: &BalanceJson<'_
     if elections_count > 0 {
         steps.push(format!("change {}", count_of(elections_count as u64, "leader")));
     }
+    if steps.is_empty() && !plan.changes.is_empty() {
+        steps.push("cancel the copies to the drained broker".to_owned());
+    }
     if throttles.topics().next().is_some() {
         steps.push("remove an earlier throttle".to_owned());
     }
     steps
+}
+
+/// Carries out the plan, and further ones while topics are created or deleted during a run. A new
+/// topic may be on a drained broker, which the user is about to stop.
+fn execute_until_current(
+    session: &Session,
+    first: &Balance,
+    mut throttles: Throttles,
+    pace: Pace,
+    drained: &[BrokerId],
+) -> anyhow::Result<()> {
+    let shutdown = signals::install(session.out)?;
+    let mut later = None;
+    for _ in 0..ROUNDS_MAX {
+        let plan = later.as_ref().unwrap_or(first);
+        execute(session, plan, std::mem::take(&mut throttles), pace, &shutdown)?;
+        let now = session.block_on(session.client.metadata(Topics::All))?;
+        if !plan.has_other_partitions(&now) {
+            return Ok(());
+        }
+        let next = session.block_on(Balance::plan(&session.client, drained, &session.out))?;
+        if next.changes.is_empty() {
+            return Ok(());
+        }
+        session.out.info("topics were created or deleted meanwhile; balancing again");
+        later = Some(next);
+    }
+    Err(Failure::failed(Code::NotDone, "topics keep being created or deleted")
+        .hint("run the command again; cordon a drained broker, so that it gets no new topics")
+        .into())
 }
 
 fn execute(
@@ -173,9 +210,9 @@ fn execute(
     plan: &Balance,
     throttles: Throttles,
     pace: Pace,
+    shutdown: &CancellationToken,
 ) -> anyhow::Result<()> {
     let out = session.out;
-    let shutdown = signals::install(out)?;
     let copying = plan.changes.iter().filter(|change| change.copies_records());
     let total = plan.ongoing.len() + copying.count();
     let mut progress = out.progress("reassigned", Some(total as u64), Unit::Partitions);
@@ -188,7 +225,12 @@ fn execute(
             .hint("the started reassignments continue; run the command again to finish")
             .into());
     };
-    Ok(result?)
+    result.map_err(|error| match error.client_error() {
+        Some(ClientError::Connect { .. } | ClientError::Disconnected { .. }) => {
+            Failure::from(error).hint("run the command again to finish").into()
+        }
+        Some(_) | None => error.into(),
+    })
 }
 
 fn parse_rate(text: &str) -> Result<u64, InvalidValue> {

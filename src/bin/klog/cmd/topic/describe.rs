@@ -54,8 +54,8 @@ struct DescribeArgs {
     groups: bool,
     /// Show each replica's log end and lag, beside the high watermark
     ///
-    /// Consumers can read up to the high watermark, which all in-sync replicas have reached. LAG is
-    /// how far a replica ends before the longest one.
+    /// Consumers can read up to the high watermark, which all in-sync replicas have reached. It
+    /// stands still while they are fewer than min.insync.replicas. LAG is how far a replica ends before the longest one.
     #[arg(long)]
     replicas: bool,
 }

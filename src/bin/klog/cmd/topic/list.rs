@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use klog::client::{Isolation, OffsetSpec, TopicInfo};
 use klog::internal::records::time::now_ms;
-use klog::internal::tools::admin::groups;
 use klog::internal::tools::admin::lag_age::format_age;
+use klog::internal::tools::admin::{groups, replicas};
 use klog::internal::types::CollectMap as _;
 use klog::types::{BrokerId, TopicName, TopicPartition, WallMs};
 use serde::Serialize;
@@ -140,6 +140,9 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     if !args.names || args.sort.is_some() {
         rows = describe(&session, &topics, shows_last_write);
     }
+    if matches!(args.sort, Some(Column::Size)) && rows.iter().any(|row| row.bytes.is_none()) {
+        out.warn("topics whose size is unknown, as while a broker is down, are listed last");
+    }
     if let Some(column) = args.sort {
         rows.sort_by_key(|row| {
             Reverse(match column {
@@ -233,6 +236,20 @@ fn keep_idle(session: &Session, topics: &mut Vec<TopicInfo>, idle: Duration) -> 
         session.block_on(admin.list_offsets(&request, Isolation::ReadUncommitted))?
     {
         if listed?.offset.is_some() {
+            used.insert(tp.topic);
+        }
+    }
+    topics.retain(|topic| !used.contains(&topic.name));
+
+    // A search by time stops at the high watermark. A record above it is new, or not yet replicated.
+    let partitions =
+        topics.iter().flat_map(|topic| topic.partitions.iter().map(move |it| (topic, it)));
+    let brokers = Vec::from_iter(session.client.cluster().brokers.keys().copied());
+    let admin = admin.within(DETAILS_TIMEOUT);
+    for (tp, states) in
+        session.block_on(replicas::describe(&admin, &Vec::from_iter(partitions), &brokers))
+    {
+        if states.iter().any(|state| state.log_end > state.high_watermark) {
             used.insert(tp.topic);
         }
     }

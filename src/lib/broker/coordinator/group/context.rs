@@ -35,13 +35,13 @@ impl StepContext<'_> {
             Expulsion::Silent => "was removed: it sent no heartbeat within its session timeout",
             Expulsion::Late => "was removed: it did not respond within max.poll.interval.ms",
         };
-        self.history.on_leave(group, member, how, self.now.wall);
+        self.history.on_leave(group, member.as_str(), how, self.now.wall);
         self.out.push(Effect::Expelled(group.clone(), member.clone(), why));
     }
 
     /// Notes a member that joins as the cause of the next rebalance.
     pub(super) fn note_join(&mut self, group: &GroupId, member: &MemberId, how: &str) {
-        self.history.on_join(group, member, how, self.now.wall);
+        self.history.on_join(group, member.as_str(), how, self.now.wall);
     }
 
     /// Notes a member that leaves as the cause of the next rebalance. `reason` is the client's.
@@ -50,7 +50,7 @@ impl StepContext<'_> {
             None | Some("") => "left".to_owned(),
             Some(reason) => format!("left: {reason}"),
         };
-        self.history.on_leave(group, member, &how, self.now.wall);
+        self.history.on_leave(group, member.as_str(), &how, self.now.wall);
     }
 
     /// Appends records atomically. `completion` runs when they commit or fail.
@@ -82,10 +82,10 @@ impl StepContext<'_> {
     fn note_epochs(&mut self, records: &[Record]) {
         for record in records {
             let epoch = match record {
-                Record::Group(_, state) => state.as_ref().map(|state| state.generation),
-                Record::Targets(_, targets) => targets.as_ref().map(|targets| targets.epoch),
+                Record::Group(_, state) => state.as_ref().map(|state| state.generation.get()),
+                Record::Consumers(_, state) => state.as_ref().map(|state| state.epoch.get()),
                 Record::Offset(..)
-                | Record::Consumers(..)
+                | Record::Targets(..)
                 | Record::Consumer(..)
                 | Record::Target(..)
                 | Record::Current(..) => continue,

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use super::event::{Generation, MemberId};
 use crate::types::{GroupId, WallMs};
 
 /// The most causes that the reason of one rebalance names.
@@ -20,7 +19,7 @@ pub struct Rebalances {
     pub last_at: Option<WallMs>,
     /// What caused the last one.
     pub reason: String,
-    epoch: Option<Generation>,
+    epoch: Option<i32>,
     /// The first causes of the next one, and the number of all.
     causes: Vec<String>,
     causes_count: usize,
@@ -37,9 +36,9 @@ impl History {
     }
 
     /// Notes that `member` has joined. `how` continues the sentence.
-    pub(super) fn on_join(&mut self, group: &GroupId, member: &MemberId, how: &str, now: WallMs) {
+    pub(super) fn on_join(&mut self, group: &GroupId, member: &str, how: &str, now: WallMs) {
         let rebalances = self.0.entry(group.clone()).or_default();
-        let mut cause = format!("{:.255} {how:.255}", member.as_str());
+        let mut cause = format!("{member:.255} {how:.255}");
         // Otherwise the return of a slow consumer would hide why it had left.
         if let Some((at, departure)) = rebalances.departure.take()
             && rebalances.causes.is_empty()
@@ -51,15 +50,15 @@ impl History {
     }
 
     /// Notes that `member` has left or was removed. `how` continues the sentence.
-    pub(super) fn on_leave(&mut self, group: &GroupId, member: &MemberId, how: &str, now: WallMs) {
+    pub(super) fn on_leave(&mut self, group: &GroupId, member: &str, how: &str, now: WallMs) {
         let rebalances = self.0.entry(group.clone()).or_default();
-        let cause = format!("{:.255} {how:.255}", member.as_str());
+        let cause = format!("{member:.255} {how:.255}");
         rebalances.departure = Some((now, cause.clone()));
         rebalances.add(cause);
     }
 
-    /// Notes that the group's assignment for `epoch` is being written. `None` deletes the group.
-    pub(super) fn on_epoch(&mut self, group: &GroupId, epoch: Option<Generation>, now: WallMs) {
+    /// Notes that the group is being written with this epoch or generation. `None` deletes the group.
+    pub(super) fn on_epoch(&mut self, group: &GroupId, epoch: Option<i32>, now: WallMs) {
         match epoch {
             Some(epoch) => self.0.entry(group.clone()).or_default().complete(epoch, now),
             None => _ = self.0.remove(group),
@@ -75,7 +74,7 @@ impl Rebalances {
         }
     }
 
-    fn complete(&mut self, epoch: Generation, now: WallMs) {
+    fn complete(&mut self, epoch: i32, now: WallMs) {
         // A static member that returns rewrites the group without a rebalance.
         if self.epoch.replace(epoch) == Some(epoch) {
             return;

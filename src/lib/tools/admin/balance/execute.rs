@@ -38,6 +38,7 @@ struct Run<'a> {
     on_progress: &'a mut dyn FnMut(u64),
     done_count: usize,
     disks_checked_at: Instant,
+    reported_down: BTreeSet<BrokerId>,
 }
 
 impl Balance {
@@ -62,11 +63,15 @@ impl Balance {
             on_progress,
             done_count: 0,
             disks_checked_at: Instant::now(),
+            reported_down: BTreeSet::new(),
         };
         let (copied, reordered): (Vec<_>, Vec<_>) =
             self.changes.iter().cloned().partition(ReplicaChange::copies_records);
         let brokers = Vec::from_iter(self.cluster.brokers.keys().copied());
 
+        if pace.rate.is_none() && !self.ongoing.is_empty() && throttles.topics().next().is_some() {
+            reporter.info("the started reassignments keep their throttle; --throttle changes it");
+        }
         let mut is_limited = false;
         let ongoing = Some((&self.ongoing[..], true)).filter(|(batch, _)| !batch.is_empty());
         let planned = copied.chunks(pace.partitions_max).map(|batch| (batch, false));
@@ -86,7 +91,7 @@ impl Balance {
         for batch in reordered.chunks(REORDERED_MAX) {
             run.start(batch).await?;
         }
-        throttles.remove(&admin).await?;
+        throttles.remove(&admin, reporter).await?;
         run.settle().await
     }
 }
@@ -99,8 +104,7 @@ impl Run<'_> {
         let mut request = Vec::new();
         for ReplicaChange { tp, from, to } in batch {
             let Some(partition) = now.partition(tp) else { continue };
-            let was_moving = self.plan.ongoing.iter().any(|change| change.tp == *tp);
-            if partition.replicas != *from && !was_moving {
+            if partition.replicas != *from && !self.plan.moving.contains(tp) {
                 return Err(not_done(format!("the replicas of {tp} changed after the plan")));
             }
             request.push((tp.clone(), Some(to.clone())));
@@ -131,6 +135,7 @@ impl Run<'_> {
                     self.admin.clone().within(DISK_INTERVAL).describe_log_dirs().await?;
                 self.disks_checked_at = Instant::now();
                 self.check_space(&dirs, &pending).await?;
+                self.report_silent_targets(&dirs, &pending);
                 let now = (pending.len(), copied_bytes(&dirs, &pending));
                 if now != last {
                     last = now;
@@ -142,6 +147,21 @@ impl Run<'_> {
             }
             let pause = (started_at.elapsed() / 10).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX);
             tokio::time::sleep(pause).await;
+        }
+    }
+
+    fn report_silent_targets(&mut self, dirs: &[LogDirInfo], pending: &[Reassignment]) {
+        for id in pending.iter().flat_map(|moving| &moving.adding) {
+            if dirs.is_empty() || dirs.iter().any(|dir| dir.broker == *id) {
+                continue;
+            }
+            let is_new = self.reported_down.insert(*id);
+            if is_new {
+                self.reporter.warn(&format!(
+                    "broker {id} does not respond, so the copies to it wait; if it is gone for \
+                     good, stop this run and start one with --drain {id}"
+                ));
+            }
         }
     }
 

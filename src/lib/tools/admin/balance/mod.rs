@@ -28,6 +28,8 @@ pub struct Balance {
     pub changes: Vec<ReplicaChange>,
     /// The sizes of the partitions.
     pub disks: Disks,
+    /// The partitions that had a reassignment when the plan was made.
+    moving: BTreeSet<TopicPartition>,
     dirs: Vec<LogDirInfo>,
 }
 
@@ -69,25 +71,36 @@ impl Balance {
         check_exist(&admin, &cluster, &ongoing, drained).await?;
         let cordoned = admin.cordoned_brokers(cluster.brokers.keys().copied()).await;
         let disks = Disks::new(&dirs);
-        let changes = plan_changes(&cluster, &cordoned, drained, disks.clone())?;
+        let mut changes = plan_changes(&cluster, &cordoned, drained, disks.clone())?;
 
-        let started = |moving: &Reassignment| ReplicaChange {
-            tp: moving.tp.clone(),
-            from: moving.origin(),
-            to: moving.target(),
-        };
-        Ok(Balance {
-            ongoing: ongoing.iter().map(started).collect(),
-            cluster,
-            changes,
-            disks,
-            dirs,
-        })
+        let mut started = Vec::new();
+        for moving in &ongoing {
+            // A copy to a drained broker is replaced at once, because that broker may be down.
+            let is_futile = moving.adding.iter().any(|id| drained.contains(id));
+            match changes.iter_mut().find(|change| is_futile && change.tp == moving.tp) {
+                Some(replacement) => replacement.from = moving.origin(),
+                None => started.push(ReplicaChange {
+                    tp: moving.tp.clone(),
+                    from: moving.origin(),
+                    to: moving.target(),
+                }),
+            }
+        }
+        let moving = ongoing.into_iter().map(|moving| moving.tp).collect();
+        Ok(Balance { cluster, ongoing: started, changes, disks, moving, dirs })
+    }
+
+    /// Returns whether `now` has other partitions than those that were planned.
+    pub fn has_other_partitions(&self, now: &Cluster) -> bool {
+        let of = |cluster| partitions(cluster).map(|(tp, _)| tp);
+        !of(&self.cluster).eq(of(now))
     }
 
     /// Returns the load of each broker now and after the plan.
     pub fn loads(&self) -> BTreeMap<BrokerId, [Load; 2]> {
-        let origins = BTreeMap::from_iter(self.ongoing.iter().map(|it| (&it.tp, &it.from)));
+        let origins = BTreeMap::from_iter(
+            self.changes.iter().chain(&self.ongoing).map(|it| (&it.tp, &it.from)),
+        );
         let targets = BTreeMap::from_iter(self.changes.iter().map(|it| (&it.tp, &it.to)));
         let mut loads: BTreeMap<BrokerId, [Load; 2]> =
             self.cluster.brokers.keys().map(|id| (*id, Default::default())).collect();

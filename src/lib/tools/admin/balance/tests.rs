@@ -69,7 +69,8 @@ impl Case {
         let dirs = Vec::from_iter(self.cluster.brokers.keys().map(dir));
         let disks = Disks::new(&dirs);
         let changes = plan_changes(&self.cluster, &self.cordoned, drained, disks.clone())?;
-        Ok(Balance { cluster: self.cluster.clone(), ongoing: Vec::new(), changes, disks, dirs })
+        let cluster = self.cluster.clone();
+        Ok(Balance { cluster, ongoing: Vec::new(), changes, disks, moving: BTreeSet::new(), dirs })
     }
 
     /// Applies the plan, checks what holds for every plan, and returns the loads and the copies.
@@ -152,8 +153,10 @@ fn large_partitions_are_swapped_for_small_ones() {
 
 #[test]
 fn drain_keeps_the_replication_factor() {
-    let (loads, copies) = grown("----", "", 3, &[1; 8]).balance(&[id(3)]);
-    assert_eq!((replicas(&loads), copies), (vec![8, 8, 0, 8], 6));
+    let mut case = grown("----", "", 3, &[1; 8]);
+    let held = case.plan(&[]).unwrap().loads()[&id(3)][0].replicas;
+    let (loads, copies) = case.balance(&[id(3)]);
+    assert_eq!((replicas(&loads), copies), (vec![8, 8, 0, 8], held));
     let error = grown("---", "", 3, &[1]).plan(&[id(3)]).unwrap_err();
     assert!(matches!(error.kind, ToolErrorKind::TooFewBrokers), "{}", error.message);
 }

@@ -122,9 +122,18 @@ impl Throttles {
     }
 
     /// Removes the throttles of this run and of earlier ones.
-    pub(super) async fn remove(self, admin: &Admin) -> Result<(), ClientError> {
+    pub(super) async fn remove(
+        self,
+        admin: &Admin,
+        reporter: &dyn Reporter,
+    ) -> Result<(), ClientError> {
         for (id, undo) in &self.undo {
-            admin.alter_configs(&ConfigResource::broker(*id), undo, false).await?;
+            match admin.alter_configs(&ConfigResource::broker(*id), undo, false).await {
+                Err(ClientError::Connect { .. }) => reporter.warn(&format!(
+                    "broker {id} is down and keeps its throttled rates, which apply to no replica"
+                )),
+                result => result?,
+            }
         }
         remove_lists(admin, self.lists).await
     }
