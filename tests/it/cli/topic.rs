@@ -250,12 +250,15 @@ fn config_change_prints_the_new_value() {
         ("subtract", "cleanup.policy=delete", "cleanup.policy\tcompact\ttopic\n"),
         ("unset", "retention.ms", "retention.ms\t604800000\tdefault\n"),
     ] {
+        // The command validates the change first.
+        proxy.before(ApiKey::IncrementalAlterConfigs, |_, _| ());
         proxy.before(ApiKey::IncrementalAlterConfigs, |request, _| set_validate_only(request));
         proxy.before(ApiKey::DescribeConfigs, |_, _| ());
         proxy.before(ApiKey::DescribeConfigs, move |_, node| {
             node(&["topic", "config", change, "t", setting])
         });
         check(&proxy.node, &["topic", "config", change, "t", setting, "--no-headers"], result);
+        assert!(proxy.all_hooks_ran(), "{change}");
     }
 }
 

@@ -542,11 +542,17 @@ fn added_nodes_get_replicas_of_the_internal_topics() {
     ]);
     sandbox.produce("t --txn x", "a\n");
     named(&["consume", "t", "-g", "g", "-e"]);
-    assert_eq!(named(&["cluster", "add"]).stderr, "");
-    assert_eq!(named(&["cluster", "add"]).stderr, "");
+    let add_without_warning = |id: i32| {
+        let hint = format!(
+            "klog: give node {id} its share of the partitions with 'klog cluster balance'\n"
+        );
+        assert_eq!(named(&["cluster", "add"]).stderr, hint);
+    };
+    add_without_warning(2);
+    add_without_warning(3);
     // A manually lowered replication factor is kept until the cluster grows again.
     named(&["topic", "replicas", "__consumer_offsets", "-r", "1", "-y"]);
-    assert_eq!(named(&["cluster", "add"]).stderr, "");
+    add_without_warning(4);
 }
 
 #[test]

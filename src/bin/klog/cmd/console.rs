@@ -73,8 +73,8 @@ struct ConsoleArgs {
     tls_key: Option<String>,
     /// Schema registry
     ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file,
-    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
+    /// Defaults to the first of: schema.registry.url in -X or the -F file, --profile,
+    /// KLOG_SCHEMA_REGISTRY_URL, the current profile, the local cluster's registry.
     /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty)]
     registry: Option<String>,

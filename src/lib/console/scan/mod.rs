@@ -20,9 +20,7 @@ use crate::tools::Silent;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::OwnedRecord;
 use crate::tools::read::pipeline::{Need, OnError};
-use crate::tools::read::scan::{
-    ScanLimit, ScanParams, Scanner, Search, for_each_view, next_records,
-};
+use crate::tools::read::scan::{ScanLimit, ScanParams, Scanner, for_each_view, next_records};
 use crate::tools::read::source::{Ranges, Source};
 use crate::types::{Offset, TopicName, TopicPartition};
 use query::RecordQuery;
@@ -116,10 +114,7 @@ pub fn start(
     purpose: Purpose,
 ) -> Result<Scanner> {
     let (search, need, on_error) = match purpose {
-        Purpose::List if query.search == Search::All => {
-            (Search::All, Need::Displayed, query.on_error())
-        }
-        Purpose::List => (query.search.clone(), Need::Read, query.on_error()),
+        Purpose::List => (query.search.clone(), Need::Displayed, query.on_error()),
         Purpose::Export if query.on_error() == OnError::Skip => {
             (query.search.clone(), Need::Read, OnError::Fail)
         }

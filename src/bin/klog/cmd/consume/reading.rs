@@ -217,7 +217,8 @@ impl<'r, 'a> Reading<'r, 'a> {
     /// Tells a user at a terminal what the member reads, because it may stay blank.
     fn announce_assignment(&mut self) {
         let Some(Membership { owned, .. }) = &self.sink.membership else { return };
-        let is_watched = self.sink.out.shows_progress() && std::io::stdout().is_terminal();
+        let is_watched =
+            self.sink.prints && self.sink.out.shows_progress() && std::io::stdout().is_terminal();
         if !is_watched || self.announced.as_ref() == Some(owned) {
             return;
         }

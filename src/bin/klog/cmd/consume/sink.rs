@@ -39,6 +39,8 @@ pub struct Sink<'a> {
     pub membership: Option<Membership>,
     pub shutdown: CancellationToken,
     pub out: Output,
+    /// False with `--exec`, whose command gets the records.
+    pub prints: bool,
     /// Whether a part of the result is missing. The errors are already printed.
     is_incomplete: bool,
 }
@@ -70,6 +72,7 @@ impl<'a> Sink<'a> {
         let prints = mode.exec().is_none();
         let mut sink = Sink {
             options,
+            prints,
             printer: Printer::new(options, out.headers && prints),
             formatters: Vec::new(),
             stdout: TrackedStdout::open(mode.group().is_some())?,

@@ -9,7 +9,6 @@ use klog::internal::tools::admin::groups::{GroupState, PartitionLag, fetch_lags}
 use klog::internal::tools::admin::lag::LagSnapshot;
 use klog::internal::tools::admin::lag_age::{LagAges, format_age};
 use klog::internal::tools::{Reporter as _, Side};
-use klog::internal::types::visible;
 
 use serde::Serialize;
 
@@ -312,16 +311,18 @@ fn show_totals(groups: &[GroupState], lags: &LagSnapshot, out: Output) -> io::Re
 }
 
 fn show_rebalances(groups: &[GroupState], out: Output) -> io::Result<()> {
+    let mut rows = Vec::new();
     for GroupState { info, .. } in groups {
         let Some(epoch) = info.epoch else { continue };
-        let mut line = format!("group '{}' is in epoch {epoch}", info.group);
-        if let Some((at, reason)) = &info.last_rebalance {
-            let age = format_age(now_ms().saturating_sub(at.0).max(0).unsigned_abs());
-            line += &format!("; it rebalanced {age} ago because {reason}");
-        }
-        out.line(format!("\n{}", visible(&line)))?;
+        let (at, reason) = info.last_rebalance.clone().unzip();
+        let age = at.map(|at| format_age(now_ms().saturating_sub(at.0).max(0).unsigned_abs()));
+        rows.push(vec![info.group.clone(), epoch.to_string(), or_dash(age), or_dash(reason)]);
     }
-    Ok(())
+    if rows.is_empty() {
+        return Ok(());
+    }
+    out.line("")?;
+    out.table(&["group", "epoch", "rebalanced", "reason"], &rows)
 }
 
 fn show_members(groups: &[GroupState], out: Output) -> anyhow::Result<()> {

@@ -32,8 +32,8 @@ pub const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
 pub struct RegistryArgs {
     /// Schema registry
     ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file,
-    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
+    /// Defaults to the first of: schema.registry.url in -X or the -F file, --profile,
+    /// KLOG_SCHEMA_REGISTRY_URL, the current profile, the local cluster's registry.
     /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty)]
     pub registry: Option<String>,
