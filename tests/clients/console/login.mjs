@@ -2,9 +2,12 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import http from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { browser, check, context, eventually, field, klog, page, press, send, shows, startConsole, submit, texts } from "./harness.mjs";
+import { browser, check, context, eventually, field, klog, page, press, run, send, shows, startConsole, submit, texts } from "./harness.mjs";
 import { assertFits } from "./layout.mjs";
 
 /** Opens the console's paths on another port, and checks that nothing that arrives there opens the console. */
@@ -108,5 +111,34 @@ export async function loginChecks({ authorizing }) {
     await assertFits("signed-out");
     assert.equal((await page.goBack()).status(), 401);
     await stop();
+  });
+
+  await check("sign-in: over TLS, a user produces a record and signs out", async () => {
+    const admin = (args, input) => klog(`${args} -b ${authorizing.address}`, input);
+    admin("topic create parcels");
+    admin("user create courier --password-stdin", "courier-secret\n");
+    admin("acl add read write --user courier --topic parcels");
+    const directory = mkdtempSync(join(tmpdir(), "klog-tls-"));
+    const [cert, key] = ["cert.pem", "key.pem"].map((name) => join(directory, name));
+    const subject = ["-subj", "/CN=console", "-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE"];
+    run("openssl", ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-out", cert, "-keyout", key, ...subject]);
+    const sasl = ["-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=SCRAM-SHA-512"];
+    const { origin, stop } = await startConsole(["--login", "--tls-cert", cert, "--tls-key", key, "-b", authorizing.saslAddress, ...sasl]);
+    assert.match(origin, /^https:/);
+
+    const secure = await browser.newContext({ ignoreHTTPSErrors: true });
+    const tab = await secure.newPage();
+    assert.equal((await tab.goto(`${origin}/topics/parcels/produce`)).status(), 401);
+    await enter(tab, "courier", "courier-secret");
+    await tab.getByRole("button", { name: "Sign in" }).click();
+    await tab.getByLabel("Value", { exact: true }).fill("sealed");
+    await tab.getByRole("button", { name: "Produce record" }).click();
+    await tab.locator("#rows").getByText("sealed").waitFor();
+    await tab.getByRole("button", { name: "Sign out" }).click();
+    await tab.getByText("You have signed out.").waitFor();
+    assert.equal((await tab.goto(`${origin}/topics`)).status(), 401);
+    await secure.close();
+    await stop();
+    rmSync(directory, { recursive: true });
   });
 }

@@ -128,7 +128,9 @@ pub fn start(
         times: query.times(),
         program: &console.config.program,
     };
-    Ok(Scanner::start(console.dedicated_client(), params, &output.limit)?)
+    let mut scanner = Scanner::start(console.dedicated_client(), params, &output.limit)?;
+    scanner.skips_failures |= matches!(purpose, Purpose::List);
+    Ok(scanner)
 }
 
 /// Reads one record as it is stored.

@@ -143,7 +143,8 @@ pub struct Scanner {
     /// Selects records, and decodes them for `expression` or else for the sink.
     worker: Worker,
     expression: Option<SandboxedExpression>,
-    on_error: OnError,
+    /// Whether a record on which the expression fails is left out with a warning.
+    pub skips_failures: bool,
     /// The first problem of each kind.
     problems: Vec<Problem>,
 }
@@ -204,7 +205,7 @@ impl Scanner {
             times,
             worker: pipeline.worker(),
             expression,
-            on_error,
+            skips_failures: on_error == OnError::Skip,
             problems: Vec::new(),
         })
     }
@@ -310,7 +311,7 @@ impl Scanner {
                 Ok(Outcome::Dropped) => continue,
                 Ok(Outcome::Unchanged) => None,
                 Ok(Outcome::Results(lines)) => Some(lines),
-                Err(error) if self.on_error == OnError::Skip && error.kind.is_bad_record() => {
+                Err(error) if self.skips_failures && error.kind.is_bad_record() => {
                     let skipped = Problem { kind: ProblemKind::Skipped, message: error.message };
                     keep_first(&mut self.problems, &[skipped]);
                     continue;
