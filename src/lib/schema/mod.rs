@@ -270,7 +270,7 @@ impl Scalars {
 pub struct DecodeOptions<'a> {
     /// The fields that the JSON must have. Avro skips the others.
     pub fields: &'a Fields,
-    /// Whether bytes that are not UTF-8 become marks, from which [`Scalars::Marked`] and [`unmark`]
+    /// Whether bytes that are not UTF-8 become marks, from which [`Scalars::Marked`] and `unmark`
     /// restore them. Otherwise they become U+FFFD.
     pub marks_invalid_utf8: bool,
 }

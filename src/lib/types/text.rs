@@ -67,7 +67,7 @@ pub fn trim_boms(mut text: &str) -> &str {
     text
 }
 
-/// Does to a stream what [`decode`] does to a slice, and yields UTF-8.
+/// Does to a stream what `decode` does to a slice, and yields UTF-8.
 ///
 /// A read that the inner reader fails, as with [`ErrorKind::WouldBlock`], can be retried.
 // `encoding_rs_io` would replace malformed input with U+FFFD, which silently changes records.

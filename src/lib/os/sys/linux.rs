@@ -99,7 +99,7 @@ pub fn descriptors_count() -> Option<usize> {
     fs::read_dir("/proc/self/fd").ok().map(Iterator::count)
 }
 
-/// Returns the descriptors that a process spawned with [`SPAWN_DETACHED`] may inherit unless they
+/// Returns the descriptors that a process spawned with `SPAWN_DETACHED` may inherit unless they
 /// are closed explicitly.
 pub fn inheritable_descriptors() -> io::Result<Vec<RawFd>> {
     Ok(fs::read_dir("/proc/self/fd")?

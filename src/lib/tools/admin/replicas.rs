@@ -18,7 +18,7 @@ pub type LogEnds = BTreeMap<(TopicPartition, BrokerId), i64>;
 pub struct ReplicaState {
     /// The broker that has it.
     pub broker: i32,
-    /// See [`role`].
+    /// One of `leader`, `in sync`, `catching up`, `unreachable` and `offline`.
     pub state: &'static str,
     /// Whether the metadata lists it in the ISR.
     pub in_sync: bool,
