@@ -678,7 +678,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l drain -d 'Move all replicas off these brokers, e.g. 3 or 3,4' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l throttle -d 'Limit the copying of each broker to this size per second, e.g. 50MB' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l throttle -d 'Copy at most this per second and broker, e.g. 50MB' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l concurrency -d 'Copy this many partitions at a time [default: 10]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
@@ -947,7 +947,7 @@ partitions\t''
 records\t''
 size\t''
 last-write\t''"
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l idle -d 'Only topics that nobody has written or read for this long, e.g. 30d' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l idle -d 'Only topics that were not written or read for this long' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -975,7 +975,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l groups -d 'Also list the groups that read each topic, and their lag'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l replicas -d 'Show each replica\'s log end and lag, beside the high watermark'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l replicas -d 'Show each replica\'s log end, and the high watermark'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data and errors'
@@ -1031,7 +1031,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s p -l partitions -d 'Only these partitions, e.g. 0,1,5-7' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s r -l replicas -d 'New replication factor' -r
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l on -d 'Spread the replicas evenly over these brokers, e.g. 1,2,3' -r
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l on -d 'Spread the replicas over these brokers, e.g. 1,2,3' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l assign -d 'Manual replica assignment, e.g. 1:2,2:3' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l timeout -d 'Maximum time to wait [default: 5m]' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2124,10 +2124,10 @@ complete -c klog -n "__fish_klog_using_subcommand restore" -l proxy -d 'Connect 
 complete -c klog -n "__fish_klog_using_subcommand restore" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand restore" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand restore" -s r -l regex -d 'Treat topic names as regular expressions'
-complete -c klog -n "__fish_klog_using_subcommand restore" -l include-deleted -d 'Also restore topics and records that had been deleted'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l include-deleted -d 'Also restore deleted topics and records'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l keep-schema-ids -d 'Restore no schemas, and change no schema ids'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l allow-loss -d 'Restore even if a topic would lose records'
-complete -c klog -n "__fish_klog_using_subcommand restore" -l dry-run -d 'Verify the backup and list its topics, without a cluster'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l dry-run -d 'Verify and list the backup, without a cluster'
 complete -c klog -n "__fish_klog_using_subcommand restore" -s y -l yes -d 'Do not ask before ACLs take access away'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l no-headers -d 'Omit the header line of tables'

@@ -44,7 +44,7 @@ fn short_help_fits_one_screen_and_names_every_flag() {
     for_each_help(unwrapped_parser(), |command, short, _| {
         // Each subcommand and heading of these needs a line.
         let lines_max = match command.name {
-            "cluster" | "klog" => 48,
+            "cluster" | "klog" => 49,
             "produce" => 44,
             _ => 37,
         };

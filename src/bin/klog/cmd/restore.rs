@@ -45,7 +45,7 @@ struct RestoreArgs {
     /// Groups and subjects keep their names.
     #[arg(long, value_name = "TEXT", value_parser = topic_prefix)]
     prefix: Option<String>,
-    /// Also restore topics and records that had been deleted
+    /// Also restore deleted topics and records
     ///
     /// Without it, the restore leaves out what retention, a trim or a deletion had removed by that
     /// moment, although the backup has it.
@@ -75,7 +75,7 @@ struct RestoreArgs {
     /// Every run must name it. Defaults to a name that starts with __klog-progress-.
     #[arg(long, value_name = "TOPIC", hide_short_help = true)]
     progress_topic: Option<String>,
-    /// Verify the backup and list its topics, without a cluster
+    /// Verify and list the backup, without a cluster
     #[arg(long)]
     dry_run: bool,
     /// Do not ask before ACLs take access away

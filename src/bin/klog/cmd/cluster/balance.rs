@@ -28,7 +28,7 @@ struct BalanceArgs {
     /// Move all replicas off these brokers, e.g. 3 or 3,4
     #[arg(long, value_name = "IDS", value_parser = parse_brokers)]
     drain: Vec<Vec<BrokerId>>,
-    /// Limit the copying of each broker to this size per second, e.g. 50MB
+    /// Copy at most this per second and broker, e.g. 50MB
     ///
     /// It must exceed the rate at which the moving partitions are written, or they never catch up.
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]

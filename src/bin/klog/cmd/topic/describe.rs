@@ -52,7 +52,7 @@ struct DescribeArgs {
     /// there.
     #[arg(long)]
     groups: bool,
-    /// Show each replica's log end and lag, beside the high watermark
+    /// Show each replica's log end, and the high watermark
     ///
     /// Consumers can read up to the high watermark, which all in-sync replicas have reached. It
     /// stands still while they are fewer than min.insync.replicas. LAG is how far a replica ends before the longest one.

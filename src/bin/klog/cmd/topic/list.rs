@@ -42,7 +42,7 @@ struct ListArgs {
     /// Sort by a column, the largest or newest first
     #[arg(long, value_name = "COLUMN")]
     sort: Option<Column>,
-    /// Only topics that nobody has written or read for this long, e.g. 30d
+    /// Only topics that were not written or read for this long
     ///
     /// A topic is idle if none of its remaining records has a timestamp that recent, and no group
     /// has a member or a committed offset in it. Consumers without a group cannot be seen.

@@ -42,7 +42,7 @@ struct ReplicasArgs {
     /// New replication factor
     #[arg(short, long, value_name = "N", value_parser = parse_replication_factor)]
     replicas: Option<usize>,
-    /// Spread the replicas evenly over these brokers, e.g. 1,2,3
+    /// Spread the replicas over these brokers, e.g. 1,2,3
     #[arg(long, value_name = "IDS", value_parser = parse_brokers)]
     on: Option<BrokerIds>,
     /// Manual replica assignment, e.g. 1:2,2:3
