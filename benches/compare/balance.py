@@ -15,7 +15,8 @@ from pathlib import Path
 
 from servers import KAFKA_SCRIPT
 
-REPLICAS = 3
+# With three replicas on three nodes, any plan would copy only to the new node.
+REPLICAS = 2
 PARTITIONS_PER_TOPIC = 100
 
 
