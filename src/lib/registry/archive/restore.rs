@@ -19,7 +19,7 @@ const IMPORT: &str = "IMPORT";
 /// Ends the name of a subject that has the saved versions of one that is in other use.
 const SIDE_SUFFIX: &str = "-restored";
 
-/// What becomes of each id of the default context that another registry does not share.
+/// The translation of each schema id in the default context that another registry does not share.
 pub type NewIds = BTreeMap<i32, NewId>;
 
 /// An id in another registry.
@@ -31,9 +31,9 @@ pub struct NewId {
     pub subjects: Vec<String>,
 }
 
-/// What a restore knows about its registry.
+/// The state of the target registry during a restore.
 pub struct Destination<'a> {
-    /// What the registry has.
+    /// The current contents of the registry.
     pub existing: &'a Archive,
     /// Whether the original topics stay in use, so that no subject may get another latest version.
     pub is_beside: bool,

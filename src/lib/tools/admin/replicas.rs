@@ -13,7 +13,7 @@ const BAR_WIDTH: usize = 24;
 /// The log end offset of each replica that has responded.
 pub type LogEnds = BTreeMap<(TopicPartition, BrokerId), i64>;
 
-/// What is known about one replica.
+/// The state and offsets of one replica.
 #[derive(Clone, Debug, Serialize)]
 pub struct ReplicaState {
     /// The broker that has it.
@@ -28,7 +28,7 @@ pub struct ReplicaState {
     pub high_watermark: Option<i64>,
     /// How far it ends before the longest replica.
     pub lag: Option<i64>,
-    /// Its size on disk.
+    /// The size of the replica on disk.
     pub bytes: Option<i64>,
 }
 
@@ -40,7 +40,7 @@ impl ReplicaState {
     }
 }
 
-/// Describes the replicas of `partitions`. Only the live `brokers` are asked.
+/// Describes the replicas of `partitions`. Requests go only to the live `brokers`.
 pub async fn describe(
     admin: &Admin,
     partitions: &[(&TopicInfo, &PartitionInfo)],

@@ -1,4 +1,4 @@
-//! Remembers how often and why each group has rebalanced. It is only in memory, so it starts anew
+//! Remembers how often and why each group has rebalanced. It is only in memory, so it starts again
 //! when the coordinator changes.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ pub struct Rebalances {
     pub count: u64,
     /// When the last one completed.
     pub last_at: Option<WallMs>,
-    /// What caused the last one.
+    /// The causes of the last rebalance.
     pub reason: String,
     epoch: Option<i32>,
     /// The first causes of the next one, and the number of all.
