@@ -191,9 +191,10 @@ fn all_topics(
     let mut topics: Vec<ResponseGroupTopic> = Vec::new();
     for (name, index, committed) in groups.all_committed(group) {
         let known = table.topic(name.as_str());
-        let is_replaced_topic =
-            known.zip(committed.topic_id).is_some_and(|(topic, id)| topic.id != id);
-        if is_replaced_topic || version >= IDS_FROM && known.is_none() {
+        // The offsets of a deleted topic remain until their tombstones are committed.
+        let is_deleted =
+            committed.topic_id.is_some_and(|id| known.is_none_or(|topic| topic.id != id));
+        if is_deleted || version >= IDS_FROM && known.is_none() {
             continue;
         }
         if topics.last().is_none_or(|last| last.name != name.as_str()) {

@@ -1,4 +1,4 @@
-//! Classic groups whose member falls silent, or whose coordinator is isolated.
+//! Classic groups whose member falls silent, or whose coordinator is isolated or waits for a disk.
 
 use std::time::Duration;
 
@@ -9,6 +9,7 @@ use crate::host::simulated::Machine;
 use crate::protocol::api::k09_offset_fetch::OffsetFetchRequest;
 use crate::protocol::api::k12_heartbeat::HeartbeatRequest;
 use crate::protocol::api::k15_describe_groups::DescribeGroupsRequest;
+use crate::protocol::api::k20_delete_topics::DeleteTopicsRequest;
 use crate::protocol::api::{
     k08_offset_commit as k08, k11_join_group as k11, k14_sync_group as k14,
 };
@@ -18,12 +19,12 @@ use crate::sim::servers::plan::Plan;
 use crate::sim::servers::run::start;
 use crate::sim::servers::world::World;
 
-use super::check;
 use super::requests::{GROUP_KEY, NO_TIMEOUT_MS, RawClient};
 use super::steps::{
     Attempts, MARGIN, SESSION, TOPIC, WAIT_TIMEOUT, assert_within, create_known_topic, heal,
-    isolate, short_session,
+    isolate, leader_known_to, short_session, until,
 };
+use super::{check, controller_and_others};
 
 const GROUP: &str = "readers";
 
@@ -124,6 +125,35 @@ fn coordinator_state_matches_its_log_after_isolation() {
         let _outage = world.nodes.take_down(coordinator, Shutdown::Killed).await;
         let (_, replayed) = settled_offset(&world).await;
         assert_eq!(replayed, in_memory);
+    });
+}
+
+/// The tombstones of the offsets are committed only once every in-sync replica has synced them.
+#[test]
+fn offsets_of_a_deleted_topic_are_not_listed_while_their_tombstones_wait() {
+    check(one_coordinator, |world| async move {
+        start(&world).await;
+        create_known_topic(&world, &world.plan.nodes()).await;
+        let coordinator = loaded_coordinator().await;
+        let client = RawClient::connect(coordinator).await;
+        assert!(try_commit(&client, GROUP, 5).await);
+        let fetch =
+            OffsetFetchRequest { group_id: GROUP.into(), topics: None, ..Default::default() };
+        assert_eq!(client.call_until_ok(7, &fetch).await.topics.len(), 1);
+
+        let (controller, others) = controller_and_others(&world);
+        let follower = others.into_iter().find(|node| *node != coordinator).expect("one of two");
+        follower.change(|state| state.is_disk_hung = true);
+        let delete = DeleteTopicsRequest {
+            topic_names: vec![TOPIC.into()],
+            timeout_ms: 500,
+            ..Default::default()
+        };
+        RawClient::connect(controller).await.call(3, &delete).await;
+        let is_deleted = || leader_known_to(&world, coordinator).is_none();
+        until("the coordinator knows of the deletion", MARGIN, is_deleted).await;
+        assert_eq!(client.call_until_ok(7, &fetch).await.topics.len(), 0);
+        follower.change(|state| state.is_disk_hung = false);
     });
 }
 
