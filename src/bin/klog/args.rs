@@ -20,6 +20,12 @@ use regex::Regex;
 
 use crate::error::Failure;
 
+/// The long help of `--registry`.
+pub const REGISTRY_HELP: &str = "Schema registry\n\n\
+    Defaults to the first of: schema.registry.url in -X or the -F file, --profile, \
+    KLOG_SCHEMA_REGISTRY_URL, the current profile, the local cluster's registry. \
+    KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.";
+
 /// The global options that select and configure the brokers.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ConnectionArgs {

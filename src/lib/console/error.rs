@@ -59,6 +59,19 @@ impl PageError {
         PageError::new(StatusCode::SERVICE_UNAVAILABLE, title, message)
     }
 
+    /// Fails if any item of a change has failed. `outcome` follows their number, as in
+    /// "2 of 3 partitions were not reset".
+    pub fn check_items<K, T>(
+        results: &[(K, std::result::Result<T, ClientError>)],
+        outcome: &str,
+    ) -> Result<()> {
+        let errors = Vec::from_iter(results.iter().filter_map(|(_, result)| result.as_ref().err()));
+        let Some(error) = errors.first() else { return Ok(()) };
+        let message = format!("{} of {} {outcome}: {error}", errors.len(), results.len());
+        let denied = error.code().and_then(Resource::denied_by);
+        Err(PageError { denied, ..PageError::conflict(message) })
+    }
+
     /// Returns whether the same request may succeed once the cluster has recovered.
     pub fn is_temporary(&self) -> bool {
         self.status == StatusCode::SERVICE_UNAVAILABLE

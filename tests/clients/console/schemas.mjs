@@ -82,6 +82,8 @@ export async function schemaChecks({ origin, prefix }) {
 
     await open(`${origin}/topics/${plain}/produce`);
     await page.fill("[name=topic]", named);
+    assert.equal(await page.inputValue("[name=value_encoding]"), "schema");
+    await page.selectOption("[name=value_encoding]", "text");
     await field("Value").fill("plain");
     assert.match(await decline("Produce record"), /values of .* have a schema/);
     assert.equal(consume(named).length, 2);

@@ -369,6 +369,22 @@ fn refusals_name_their_reason() {
     let (status, body) = bob.post("/produce", form);
     assert!(status == 403 && body.contains("klog acl add write --user NAME --topic"), "{body}");
 
+    sandbox.produce("orders", "lamp\n");
+    sandbox.produce("salaries", "1\n");
+    sandbox.run("acl add describe --user bob --topic salaries").assert_success();
+    for (path, operation) in [
+        ("/topics/salaries/scan", "read"),
+        ("/topics/salaries/export?format=jsonl&trailer=on", "read"),
+        ("/topics/salaries/redrive?target=orders&preview=on", "read write"),
+    ] {
+        let body = bob.get(path).1;
+        assert!(body.contains(&format!("klog acl add {operation} ")), "{path}: {body}");
+    }
+    let page = bob.get("/topics/orders/manage").1;
+    let action = page.split('"').find(|text| text.starts_with("purge?id=")).unwrap();
+    let body = bob.post(&format!("/topics/orders/{action}"), "confirmed=0-1").1;
+    assert!(body.contains("klog acl add delete "), "{body}");
+
     let alice = sign_in(&console, "alice");
     let form = "user=bob,+carol&resource=topic&name=orders&topic=read&permission=allow";
     let (status, body) = alice.post("/acls/add", form);
@@ -376,4 +392,7 @@ fn refusals_name_their_reason() {
     let (status, body) = alice.post("/users/delete?name=klog", "confirmed=on");
     assert!(status == 409 && body.contains("would be locked out"), "{body}");
     sandbox.run("user delete klog -y").assert_failure(1, &["would be locked out"]);
+    sandbox.run("user password klog --password-stdin").assert_failure(1, &["would be locked out"]);
+    let (status, body) = alice.post("/users/edit", "name=klog&password=a&repeated=a&confirmed=on");
+    assert!(status == 409 && body.contains("would be locked out"), "{body}");
 }

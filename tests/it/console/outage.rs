@@ -4,6 +4,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::support::console::Console;
+use crate::support::local_cluster::LocalCluster;
 use crate::support::sandbox::Sandbox;
 use crate::support::serve_cluster::ServeCluster;
 use crate::support::{TEST_TIMEOUT, until};
@@ -50,4 +51,22 @@ fn fenced_node_is_still_counted_when_the_others_fail() {
     await_overview("2 of 3");
     cluster.end(&[1, 2], Signal::SIGKILL);
     await_overview("0 of 3");
+}
+
+#[test]
+fn schemas_page_names_an_outage_until_it_ends() {
+    let cluster = LocalCluster::up("--with registry");
+    let mut command = cluster.sandbox.command(&["console", "--listen", "127.0.0.1:0"]);
+    command.env("KLOG_CLUSTER", "dev");
+    let console = Console::spawn(command);
+    let await_page = |text: &str| {
+        let shows_text = || console.send("GET", "/schemas", "").1.contains(text);
+        until(text, TEST_TIMEOUT, || shows_text().then_some(()));
+    };
+    let no_notice = r#"id="outdated"></p>"#;
+    await_page(no_notice);
+    cluster.sandbox.cluster("kill 2 3").assert_success();
+    await_page("No controller responds");
+    cluster.sandbox.cluster("start 2 3").assert_success();
+    await_page(no_notice);
 }

@@ -122,6 +122,43 @@ fn records_that_cannot_be_decoded_are_the_same_on_every_route() {
 }
 
 #[test]
+fn value_search_treats_a_key_that_cannot_be_decoded_as_its_command_does() {
+    let setup = Setup::new();
+    let keys: [&[u8]; 3] = [&[0, 0, 0, 1], b"odd", &[0, 0, 0, 3]];
+    setup.produce("t", keys.map(|key| json!({ "key_b64": base64(key), "value": r#"{"id":1}"# })));
+    for search in ["in=value&q=id", "in=where&q=.value.id==1", "in=jq&q=select(.value.id==1)"] {
+        let query = format!("{search}&key_format=int32");
+        assert_eq!(setup.listed("t", &query), BTreeSet::from([0, 2]), "{query}");
+        assert_eq!(offsets(&setup.run_command("t", &query)), BTreeSet::from([0, 2]), "{query}");
+    }
+
+    // These results do not need the key.
+    let query = "in=jq&q=.value.id&key_format=int32";
+    assert_eq!(setup.listed("t", query), BTreeSet::from([0, 1, 2]));
+    assert_eq!(setup.run_command("t", query).lines().count(), 3);
+}
+
+#[test]
+fn expression_that_fails_on_a_key_or_header_does_the_same_on_every_route() {
+    let setup = Setup::new();
+    let record = |key: &[u8], header| json!({ "key_b64": base64(key), "value": "v", "headers": [{ "name": "n", "value": header }] });
+    setup.produce("t", [record(b"5", "1"), record(b"abc", "x"), record(b"\xff", "3")]);
+    for (condition, expected) in [("(.key|tonumber)%3E1", vec![0]), (".key==null", vec![])] {
+        let query = format!("in=where&q={condition}");
+        let expected = BTreeSet::from_iter(expected);
+        assert_eq!(setup.listed("t", &query), expected, "{query}");
+        assert_eq!(offsets(&setup.run_command("t", &query)), expected, "{query}");
+    }
+
+    // Its command keeps records that cannot be decoded, and so cannot skip this one.
+    let events = json!(setup.events("t", "in=where&q=(.headers.n|tonumber)%3E1")).to_string();
+    assert!(events.contains("to skip such records, use try"), "{events}");
+    let query = "in=where&q=try%20((.headers.n|tonumber)%3E1)";
+    assert_eq!(setup.listed("t", query), BTreeSet::from([2]));
+    assert_eq!(offsets(&setup.run_command("t", query)), BTreeSet::from([2]));
+}
+
+#[test]
 fn large_numbers_as_keys_are_not_schema_ids() {
     let setup = Setup::new();
     let keys = [16_777_216_i64, 16_777_218, 5_000_000_000].map(|key| base64(&key.to_be_bytes()));

@@ -72,11 +72,8 @@ struct ConsoleArgs {
     #[arg(long, value_name = "FILE")]
     tls_key: Option<String>,
     /// Schema registry
-    ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file, --profile,
-    /// KLOG_SCHEMA_REGISTRY_URL, the current profile, the local cluster's registry.
-    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty)]
+    #[arg(long_help = args::REGISTRY_HELP)]
     registry: Option<String>,
 }
 
@@ -141,6 +138,9 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
              passwords instead, pass -X basic.auth.credentials.source=SASL_INHERIT",
         );
     }
+    // A shown command may run in a shell without the variable.
+    let names_registry = args.registry.is_some()
+        || std::env::var_os(session::registry::URL_VARIABLE).is_some_and(|url| !url.is_empty());
     let config = ConsoleConfig {
         local,
         read_only: args.read_only,
@@ -155,7 +155,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
         // The URL on the command line may contain a password, so use the parsed one.
         registry_flags: hints::format_flag(
             "--registry",
-            args.registry.as_ref().and(registry.as_ref()).map(|registry| registry.url()),
+            registry.as_ref().filter(|_| names_registry).map(|registry| registry.url()),
         ),
         client,
         registry,

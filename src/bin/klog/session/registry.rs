@@ -17,7 +17,7 @@ use crate::context::Context;
 use crate::error::{Code, Failure, NO_REGISTRY_HINT};
 use crate::output::Output;
 
-const URL_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_URL";
+pub const URL_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_URL";
 const USER_INFO_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_USER_INFO";
 
 /// The registry properties of the command line, a file, the environment or a profile.

@@ -33,14 +33,14 @@ const CA_YEARS: i32 = 20;
 const BROKER_YEARS: i32 = 2;
 
 impl Home {
-    /// Explains why `user` must not be deleted, if it is the cluster's generated super user.
+    /// Explains why `user` must keep its password, if it is the cluster's generated super user.
     #[doc(hidden)]
     pub fn needs_user(&self, user: &str) -> Option<String> {
         let has_users = self.read().ok()??.options.sasl.is_some();
         (has_users && user == USER).then(|| {
             format!(
-                "cannot delete user '{USER}': the commands and services of cluster '{}' sign in as \
-                 this user, and would be locked out",
+                "cannot change or delete user '{USER}': the commands and services of cluster '{}' \
+                 sign in as this user, and would be locked out",
                 self.name()
             )
         })

@@ -120,6 +120,11 @@ document.querySelector("input[name=topic]")?.addEventListener("input", () => {
   for (const input of document.querySelectorAll("input[data-of-topic]")) {
     if (input instanceof HTMLInputElement && input.value === input.defaultValue) input.value = "";
   }
+  // Text was only the default for a topic without a schema.
+  const encoding = document.querySelector("select[name=value_encoding]:has(~ .schema-note [data-of-topic])");
+  if (encoding instanceof HTMLSelectElement && encoding.value === "text" && encoding.selectedOptions[0].defaultSelected) {
+    encoding.value = "schema";
+  }
 });
 
 document.addEventListener("submit", (event) => {

@@ -9,7 +9,6 @@ use crate::console::request::PageRequest;
 use crate::console::{render, table};
 use crate::records::text::count_of;
 use crate::tools::admin::acls::{self, ANY};
-use crate::tools::admin::required_acls::Resource;
 use crate::types::visible;
 
 /// The resource types that the form offers, with their flags in `klog acl add`.
@@ -127,12 +126,7 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
     }
 
     let results = request.console.dedicated_client().await?.admin().create_acls(&added).await?;
-    let errors = Vec::from_iter(results.iter().filter_map(|(_, result)| result.as_ref().err()));
-    if let Some(error) = errors.first() {
-        let message = format!("{} of {} ACLs were not added: {error}", errors.len(), results.len());
-        let denied = error.code().and_then(Resource::denied_by);
-        return Err(PageError { denied, ..PageError::conflict(message) });
-    }
+    PageError::check_items(&results, "ACLs were not added")?;
     render::done(format!("Added {}", count_of(added.len() as u64, "ACL")), "/acls".to_owned())
 }
 

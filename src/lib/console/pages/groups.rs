@@ -311,14 +311,7 @@ pub async fn reset(request: &PageRequest) -> Result<Response> {
     }
 
     let results = Box::pin(plan.apply(&client.admin(), &warnings)).await?;
-    let errors: Vec<_> = results.iter().filter_map(|(_, result)| result.as_ref().err()).collect();
-    if let Some(error) = errors.first() {
-        return Err(PageError::conflict(format!(
-            "{} of {} partitions were not reset: {error}",
-            errors.len(),
-            results.len()
-        )));
-    }
+    PageError::check_items(&results, "partitions were not reset")?;
 
     render::done(
         [vec!["Reset the offsets".to_owned()], warnings.take()].concat().join("\n"),

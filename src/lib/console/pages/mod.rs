@@ -166,13 +166,17 @@ async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Res
         Err(error) => Err(error),
     };
     request.console.history.mark_viewed();
-    response.unwrap_or_else(|mut error| {
-        if let Some(denied) = error.denied {
-            let acls = required_acls(&request.path, is_change);
-            error = error.with_line(&acls.hint(denied));
-        }
-        render::error(&request, &headers, &error)
+    response.unwrap_or_else(|error| {
+        render::error(&request, &headers, &with_acl_hint(error, &request.path, is_change))
     })
+}
+
+/// Adds the ACL that a page needs to an authorization error.
+fn with_acl_hint(error: PageError, path: &str, is_change: bool) -> PageError {
+    match error.denied {
+        Some(denied) => error.with_line(&required_acls(path, is_change).hint(denied)),
+        None => error,
+    }
 }
 
 /// Returns the ACLs that a page needs, which are those of its equivalent command.
@@ -187,6 +191,7 @@ fn required_acls(path: &str, is_change: bool) -> RequiredAcls {
         (["topics", _, "configs", ..], true) => &[(Topic, "alter-configs")],
         (["topics", _, "configs", ..], false) => &[(Topic, "describe-configs")],
         (["topics", _, "scan" | "export" | "records", ..], _) => &[(Topic, "read")],
+        (["topics", _, "redrive"], _) => return RequiredAcls::REDRIVE,
         (["groups", "reset"], _) => &[(Topic, "read"), (Group, "read")],
         (["groups", "delete"], _) => &[(Group, "delete")],
         (["configs", ..], true) => &[(Cluster, "alter-configs")],

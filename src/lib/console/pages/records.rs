@@ -8,7 +8,7 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
 use super::dead_letter::ErrorPreview;
-use super::topics;
+use super::{topics, with_acl_hint};
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::render;
 use crate::console::request::{PageRequest, encode};
@@ -72,7 +72,7 @@ pub async fn scan(request: &PageRequest) -> Result<Response> {
     let limit = if request.has("tail") { TAIL_TIME_MAX } else { SEARCH_TIME_MAX };
     let stream = move |output: &Output| match stream_rows(&owned, query, output) {
         Ok(()) => Ok(()),
-        Err(error) => send(output, &error.json()),
+        Err(error) => send(output, &with_acl_hint(error, &owned.path, false).json()),
     };
     let body = scan::spawn(&request.console, limit, stream).await?;
     Ok(([(header::CONTENT_TYPE, "application/x-ndjson")], body).into_response())
@@ -409,8 +409,11 @@ pub async fn export(request: &PageRequest) -> Result<Response> {
         output.send(chunk)
     };
     let has_trailer = request.has("trailer");
+    let path = request.path.clone();
     let write = move |output: &Output| match write(output) {
-        outcome if has_trailer => output.send(trailer(outcome)),
+        outcome if has_trailer => {
+            output.send(trailer(outcome.map_err(|error| with_acl_hint(error, &path, false))))
+        }
         outcome => outcome,
     };
     let body = scan::spawn(&request.console, EXPORT_TIME_MAX, write).await?;

@@ -11,6 +11,7 @@ use axum::response::{IntoResponse, Response};
 use serde_json::{Value, json};
 
 use super::topics;
+use super::with_acl_hint;
 use crate::client::{Client, ClientError, Partitioner};
 use crate::console::error::{PageError, Result, Warnings};
 use crate::console::render;
@@ -59,7 +60,9 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
         let warnings = Warnings::default();
         match with_plan(&request, output, &warnings, &|plan, _| Ok(describe(plan))) {
             Ok(plan) => context["plan"] = plan,
-            Err(error) => context["error"] = json!(error.message),
+            Err(error) => {
+                context["error"] = json!(with_acl_hint(error, &request.path, false).message)
+            }
         }
         context["warnings"] = json!(warnings.take());
         output.send(render::html(&request, "redrive", context)?.into_bytes())

@@ -188,14 +188,7 @@ pub async fn purge(request: &PageRequest) -> Result<Response> {
             Some((tp.clone(), Some(Offset::new(*ends.get(&tp.partition.get())?)?)))
         }));
     let results = admin.delete_records(&targets).await?;
-    let errors = Vec::from_iter(results.iter().filter_map(|(_, result)| result.as_ref().err()));
-    if let Some(error) = errors.first() {
-        return Err(PageError::conflict(format!(
-            "{} of {} partitions were not purged: {error}",
-            errors.len(),
-            results.len()
-        )));
-    }
+    PageError::check_items(&results, "partitions were not purged")?;
 
     render::done(
         format!("Purged {} of {name}", count_of(results.len() as u64, "partition")),

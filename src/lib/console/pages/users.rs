@@ -86,6 +86,9 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
     if !is_new && existing.is_empty() {
         return Err(PageError::not_found(format!("user '{shown}' does not exist")));
     }
+    if !is_new {
+        check_not_needed(request, user)?;
+    }
     if !is_new && !request.has("confirmed") {
         let own = if is_own_user(request, user) { " This console is one of them." } else { "" };
         return render::confirm(
@@ -121,11 +124,7 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
              locked out. Sign in as another user to delete it"
         )));
     }
-    if let Some(reason) =
-        request.console.config.local.as_ref().and_then(|home| home.needs_user(user))
-    {
-        return Err(PageError::conflict(reason));
-    }
+    check_not_needed(request, user)?;
     let admin = request.console.dedicated_client().await?.admin();
     let acls = Box::pin(users::orphaned_acls(&admin, user, None)).await?;
     if !request.has("confirmed") {
@@ -148,6 +147,12 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
     }
     Box::pin(users::delete_acls(&admin, user, &acls)).await?;
     render::message(format!("Deleted user {shown}\n{}", request.command("user delete").arg(user)))
+}
+
+/// Fails for the user with which a local cluster's own commands sign in.
+fn check_not_needed(request: &PageRequest, user: &str) -> Result<()> {
+    let reason = request.console.config.local.as_ref().and_then(|home| home.needs_user(user));
+    reason.map_or(Ok(()), |reason| Err(PageError::conflict(reason)))
 }
 
 fn is_own_user(request: &PageRequest, user: &str) -> bool {

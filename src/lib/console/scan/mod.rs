@@ -114,6 +114,10 @@ pub fn start(
     purpose: Purpose,
 ) -> Result<Scanner> {
     let (search, need, on_error) = match purpose {
+        // `--on-error skip` also leaves out a match whose key cannot be decoded.
+        Purpose::List if query.on_error() == OnError::Skip => {
+            (query.search.clone(), Need::Read, OnError::Skip)
+        }
         Purpose::List => (query.search.clone(), Need::Displayed, query.on_error()),
         Purpose::Export if query.on_error() == OnError::Skip => {
             (query.search.clone(), Need::Read, OnError::Fail)
@@ -128,9 +132,7 @@ pub fn start(
         times: query.times(),
         program: &console.config.program,
     };
-    let mut scanner = Scanner::start(console.dedicated_client(), params, &output.limit)?;
-    scanner.skips_failures |= matches!(purpose, Purpose::List);
-    Ok(scanner)
+    Ok(Scanner::start(console.dedicated_client(), params, &output.limit)?)
 }
 
 /// Reads one record as it is stored.

@@ -183,12 +183,15 @@ impl RecordQuery {
     /// Returns what the list, the export and the command do with a record that cannot be decoded.
     /// It is skipped only if the search cannot judge it, because dead letters are often such records.
     pub fn on_error(&self) -> OnError {
-        let reads_value = match &self.search {
+        let needs_decoding = match &self.search {
             Search::All | Search::Key(_) => false,
             Search::Grep(argument) => argument.starts_with("v:"),
-            Search::Where(code) | Search::Jq(code) => code.contains("value"),
+            // With stored bytes, an expression would see a binary key or value as null.
+            Search::Where(code) | Search::Jq(code) => {
+                code.contains("value") || code.contains("key")
+            }
         };
-        if reads_value { OnError::Skip } else { OnError::Raw }
+        if needs_decoding { OnError::Skip } else { OnError::Raw }
     }
 
     pub fn range(&self) -> OffsetRange {

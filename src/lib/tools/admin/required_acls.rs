@@ -44,6 +44,16 @@ pub struct RequiredAcls {
 }
 
 impl RequiredAcls {
+    /// The ACLs of a redrive.
+    pub const REDRIVE: RequiredAcls = RequiredAcls {
+        operations: &[
+            (Resource::Topic, "read write create describe-configs"),
+            (Resource::Txn, "write"),
+        ],
+        topic_note: " ('read' on the dead letters, their originals and compacted targets, 'write \
+             describe-configs' on the targets, and 'read write create' on __klog-redrive-TOPIC)",
+    };
+
     /// Returns the command that grants what was denied on this type of resource.
     pub fn hint(&self, denied: Resource) -> String {
         let find =

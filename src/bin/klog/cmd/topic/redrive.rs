@@ -5,6 +5,7 @@ use std::time::Instant;
 use klog::client::{Acks, ClientError};
 use klog::internal::records::text::list_of;
 use klog::internal::tools::CancellationToken;
+use klog::internal::tools::admin::required_acls::RequiredAcls;
 use klog::internal::tools::copy::redrive::{
     Redrive, RedriveCount, RedriveOutcome, RedriveParams, RedriveRules,
 };
@@ -17,7 +18,7 @@ use super::copy::SourceWaitArgs;
 use super::filter::{Filter, FilterArgs};
 use crate::args::{self, ConfirmArgs, Partitions};
 use crate::cmd::pipeline::{check_names, narrow};
-use crate::command::{Names, Resource, Subcommand};
+use crate::command::{Names, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Row, count_of, or_dash};
@@ -161,11 +162,8 @@ pub fn command() -> Subcommand {
                 "Send back recent timeouts",
             ),
         ])
-        .acls(&[(Resource::Topic, "read write create describe-configs"), (Resource::Txn, "write")])
-        .topic_acl_note(
-            " ('read' on the dead letters, their originals and compacted targets, 'write \
-             describe-configs' on the targets, and 'read write create' on __klog-redrive-TOPIC)",
-        )
+        .acls(RequiredAcls::REDRIVE.operations)
+        .topic_acl_note(RequiredAcls::REDRIVE.topic_note)
         .complete("to", Names::Topics)
 }
 

@@ -205,6 +205,10 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
             .into());
     }
 
+    if !is_new {
+        check_not_needed(&session, &[user])?;
+    }
+
     let password = new_password(user, Some(args.password_stdin))?;
     let credentials = users::new_credentials(&existing, args.mechanism, iterations);
     session.block_on(users::set_password(&admin, user, &credentials, &password, &out))?;
@@ -224,6 +228,13 @@ fn set(args: SetArgs, ctx: &Context, is_new: bool) -> anyhow::Result<()> {
     report.finish()
 }
 
+/// Fails for the user with which a local cluster's own commands sign in.
+fn check_not_needed(session: &Session, users: &[&str]) -> Result<(), Failure> {
+    let local = session.local_cluster();
+    let reason = users.iter().find_map(|user| local.as_ref()?.needs_user(user));
+    reason.map_or(Ok(()), |reason| Err(Failure::failed(Code::LockedOut, reason)))
+}
+
 fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let users = args::unique(&args.user);
@@ -236,10 +247,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         let fetch = users::orphaned_acls(&admin, user, only);
         acls.push(if args.keep_acls { Vec::new() } else { session.block_on(fetch)? });
     }
-    let local = session.local_cluster();
-    if let Some(reason) = users.iter().find_map(|user| local.as_ref()?.needs_user(user)) {
-        return Err(Failure::failed(Code::LockedOut, reason).into());
-    }
+    check_not_needed(&session, &users)?;
     let own = own_user(&session);
     if let Some((user, _)) = users
         .iter()

@@ -17,8 +17,8 @@ use tokio::time::Instant;
 use super::backward_search::{Page, Timestamps};
 use super::blocking::for_each_before;
 use super::pipeline::{
-    KeyFilter, OnError, Pipeline, PipelineError, Presentation, Problem, ProblemKind, Selection,
-    Worker,
+    KeyFilter, Need, Needs, OnError, Pipeline, PipelineError, Presentation, Problem, ProblemKind,
+    Selection, Worker,
 };
 use super::source::{Ranges, Source};
 use super::survey;
@@ -144,7 +144,7 @@ pub struct Scanner {
     worker: Worker,
     expression: Option<SandboxedExpression>,
     /// Whether a record on which the expression fails is left out with a warning.
-    pub skips_failures: bool,
+    skips_failures: bool,
     /// The first problem of each kind.
     problems: Vec<Problem>,
 }
@@ -184,7 +184,11 @@ impl Scanner {
                     shown_key: pipeline.output.needs.key,
                 };
                 let (sandbox, needs) = limit.wait(Box::pin(Sandbox::start(program, &job)))??;
-                let output = Pipeline { selection: Selection::default(), ..pipeline.clone() };
+                let mut output = Pipeline { selection: Selection::default(), ..pipeline.clone() };
+                if !job.is_condition && on_error == OnError::Skip {
+                    // As for `--jq`, a part that the results do not need cannot make a bad record.
+                    output.output.needs = Needs::both(Need::Displayed);
+                }
                 pipeline.output = Presentation { needs, ..Presentation::default() };
                 pipeline.output_names.push((sandbox::EXPRESSION_NAME, NameCheck::parse(code)));
                 expression = Some(SandboxedExpression {
