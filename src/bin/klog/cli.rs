@@ -104,8 +104,8 @@ fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> an
     if args.get(1).is_some_and(|arg| arg == "--help-json") {
         return Ok(out.print_json(&help::to_json(root))?);
     }
-    let mut parser = help::parser(root);
-    let (args, command_name) = normalize::normalize(&parser, rewrite_help_subcommand(args))?;
+    let (args, command_name) = normalize::normalize(root, rewrite_help_subcommand(args))?;
+    let mut parser = help::parser_of(root, &command_name);
     let matches = match parser.try_get_matches_from_mut(args) {
         Ok(matches) => matches,
         Err(error) => return usage_error::handle(&error, parser, &command_name),

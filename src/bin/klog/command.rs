@@ -1,6 +1,8 @@
 //! The declaration of a subcommand. The parser, help, man pages, completions and hints are all
 //! generated from it.
 
+use std::cell::LazyCell;
+
 use clap::{Arg, ArgMatches, Command};
 use klog::internal::config::Scope as ConfigScope;
 
@@ -25,7 +27,7 @@ pub struct Subcommand {
     pub scope: Option<Scope>,
     pub subcommands: Vec<Subcommand>,
     /// The arguments as clap derives them from the `Args` struct.
-    pub args: Vec<Arg>,
+    pub args: LazyArgs,
     /// `None` for a group, which only has subcommands.
     pub handler: Option<Handler>,
     /// Argument ids and what the shell completes them with. The first match wins.
@@ -33,6 +35,9 @@ pub struct Subcommand {
 }
 
 /// Builds the `Args` struct of a subcommand and runs it.
+/// A command line needs the arguments of only one subcommand, so the others are never derived.
+type LazyArgs = LazyCell<Vec<Arg>, Box<dyn FnOnce() -> Vec<Arg>>>;
+
 type Handler = Box<dyn Fn(&ArgMatches, &Context) -> anyhow::Result<()>>;
 
 /// The arguments of a subcommand that has none.
@@ -72,7 +77,7 @@ impl Subcommand {
             run(A::from_arg_matches(matches)?, ctx)
         });
         Subcommand {
-            args: derived_args(A::augment_args),
+            args: LazyCell::new(Box::new(|| derived_args(A::augment_args))),
             handler: Some(handler),
             ..Subcommand::group(name, about)
         }
@@ -89,7 +94,7 @@ impl Subcommand {
             acls: RequiredAcls::default(),
             scope: None,
             subcommands: Vec::new(),
-            args: Vec::new(),
+            args: LazyCell::new(Box::new(Vec::new)),
             handler: None,
             completions: Vec::new(),
         }
@@ -112,18 +117,10 @@ impl Subcommand {
     }
 
     /// Lists flags under headings, by their long names.
-    pub fn flag_sections(mut self, sections: &[(&'static str, &str)]) -> Self {
-        let section_of = |arg: &Arg| {
-            let long = arg.get_long()?;
-            sections.iter().position(|(_, names)| names.split(' ').any(|name| name == long))
-        };
-        self.args.sort_by_key(section_of);
-        for arg in &mut self.args {
-            if let Some(section) = section_of(arg) {
-                *arg = std::mem::take(arg).help_heading(sections[section].0);
-            }
-        }
-        self
+    pub fn flag_sections(self, sections: &'static [(&str, &str)]) -> Self {
+        let derived = self.args;
+        let args: LazyArgs = LazyCell::new(Box::new(move || under_headings(&derived, sections)));
+        Subcommand { args, ..self }
     }
 
     pub fn details(self, details: &'static str) -> Self {
@@ -209,4 +206,20 @@ pub fn value_name(arg: &Arg) -> Option<&str> {
         return None;
     }
     arg.get_value_names()?.first().map(|name| name.as_str())
+}
+
+/// Returns the arguments in the order of their sections, each with its heading.
+fn under_headings(args: &[Arg], sections: &[(&'static str, &str)]) -> Vec<Arg> {
+    let mut placed = Vec::new();
+    for arg in args {
+        let lists_arg = |names: &str| names.split(' ').any(|name| arg.get_long() == Some(name));
+        let section = sections.iter().position(|(_, names)| lists_arg(names));
+        let arg = match section {
+            Some(section) => arg.clone().help_heading(sections[section].0),
+            None => arg.clone(),
+        };
+        placed.push((section, arg));
+    }
+    placed.sort_by_key(|(section, _)| *section);
+    placed.into_iter().map(|(_, arg)| arg).collect()
 }

@@ -403,9 +403,10 @@ mod tests {
 
     use super::super::{help, normalize, root};
     use super::*;
+    use crate::command::Subcommand;
     use crate::output::Output;
 
-    fn normalized(root: &Command, line: &str) -> String {
+    fn normalized(root: &Subcommand, line: &str) -> String {
         match normalize::normalize(root, line.split_whitespace().map(Into::into).collect()) {
             Ok((words, _)) => words.join(" ".as_ref()).into_string().unwrap(),
             Err(failure) => Output::default().hint(&failure).unwrap_or(failure.message),
@@ -414,7 +415,8 @@ mod tests {
 
     #[test]
     fn every_rule_applies_and_is_documented() {
-        let root = help::parser(&root());
+        let root = root();
+        let parser = help::parser(&root);
         let manual = include_str!("../../../../docs/other-tools.md");
         for (name, rules) in RULES.iter().chain(&[("klog topic offsets", GLOBAL)]) {
             for (spelling, action) in rules
@@ -432,7 +434,7 @@ mod tests {
                         &format!("{line}{}", if template.contains("{}") { " 1" } else { "" }),
                     );
                     assert_eq!(words, format!("{name} {}", template.replace("{}", "1")).trim_end());
-                    let error = root
+                    let error = parser
                         .clone()
                         .try_get_matches_from(words.split(' '))
                         .err()
@@ -453,7 +455,7 @@ mod tests {
 
     #[test]
     fn values_keep_their_meaning() {
-        let root = help::parser(&root());
+        let root = root();
         for (line, expected) in [
             ("klog group reset --shift-by 5", "klog group reset --to=+5"),
             ("klog group reset --by-duration P1DT1H", "klog group reset --to=@-90000000ms"),

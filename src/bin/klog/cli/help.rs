@@ -18,15 +18,33 @@ const SHORT_HELP_WIDTH: usize = 80;
 
 /// Returns the parser for the whole command line.
 pub fn parser(root: &Subcommand) -> Command {
+    build_parser(root, &|_| true)
+}
+
+/// Returns the parser for one command, such as `klog topic list`. The other subcommands are only
+/// listed, because building all of them would be most of the work of a short command.
+pub fn parser_of(root: &Subcommand, command_name: &str) -> Command {
+    build_parser(root, &|name| command_name.split(' ').any(|word| word == name))
+}
+
+/// Returns the parser of a subcommand, without the global options and its children's arguments.
+pub fn own_parser(command: &Subcommand) -> Command {
+    to_clap(command, &|_| false)
+}
+
+fn build_parser(root: &Subcommand, is_needed: &dyn Fn(&str) -> bool) -> Command {
     let as_global = |arg: &Arg| {
         apply_conventions(arg).global(true).hide_short_help(true).help_heading("Global options")
     };
     let globals: Vec<Arg> = global_args().iter().map(as_global).collect();
     // A subcommand's own copy takes the place of the one that it would inherit.
     let hidden = || globals.iter().map(|arg| arg.clone().hide_long_help(true));
-    to_clap(root)
+    let with_globals = |subcommand: Command| {
+        if is_needed(subcommand.get_name()) { subcommand.args(hidden()) } else { subcommand }
+    };
+    to_clap(root, is_needed)
         .after_long_help(format_notes(root, ""))
-        .mut_subcommands(|subcommand| subcommand.args(hidden()))
+        .mut_subcommands(with_globals)
         .version(env!("CARGO_PKG_VERSION"))
         .max_term_width(100)
         // Declared only for the help. It is handled before parsing, because it needs no subcommand.
@@ -39,13 +57,19 @@ pub fn parser(root: &Subcommand) -> Command {
         .args(&globals)
 }
 
-fn to_clap(command: &Subcommand) -> Command {
+/// Returns what the help of a subcommand's parent shows.
+fn listed(command: &Subcommand) -> Command {
+    Command::new(command.name).aliases(command.alias()).about(command.about)
+}
+
+fn to_clap(command: &Subcommand, is_needed: &dyn Fn(&str) -> bool) -> Command {
+    let child_parser = |child: &Subcommand| {
+        if is_needed(child.name) { to_clap(child, is_needed) } else { listed(child) }
+    };
     let secondary = format_secondary_flags(&command.args);
-    let parser = Command::new(command.name)
-        .aliases(command.alias())
-        .about(command.about)
+    let parser = listed(command)
         .args(command.args.iter().map(apply_conventions))
-        .subcommands(command.subcommands.iter().map(to_clap))
+        .subcommands(command.subcommands.iter().map(child_parser))
         .subcommand_required(command.handler.is_none())
         .arg_required_else_help(command.handler.is_none())
         .disable_help_subcommand(true)

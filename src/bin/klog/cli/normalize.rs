@@ -4,7 +4,8 @@ use std::ffi::OsString;
 
 use clap::{Arg, Command};
 
-use super::aliases;
+use super::{aliases, help};
+use crate::command::Subcommand;
 use crate::error::Failure;
 
 /// The flags whose values may start with `=`.
@@ -19,10 +20,12 @@ const NAMES: [(&str, &str); 2] = [("topic", "-t"), ("group", "-g")];
 /// Returns the arguments to pass to clap, and the full name of the command that they select, such
 /// as `klog topic list`.
 pub(super) fn normalize(
-    root: &Command,
+    tree: &Subcommand,
     words: Vec<OsString>,
 ) -> Result<(Vec<OsString>, String), Failure> {
-    let mut command = root;
+    let root = &help::parser_of(tree, tree.name);
+    let mut selected = tree;
+    let mut selected_parser = None;
     let mut words = words.into_iter().peekable();
     let mut command_name = root.get_name().to_owned();
     let mut normalized = Vec::from_iter(words.next());
@@ -30,6 +33,7 @@ pub(super) fn normalize(
     // repeatable ones are repeated after each subcommand.
     let mut properties = Vec::new();
     while let Some(word) = words.next_if(|word| word != "--") {
+        let command = selected_parser.as_ref().unwrap_or(root);
         let text = word.to_str().unwrap_or_default();
         let next = words
             .peek()
@@ -84,9 +88,10 @@ pub(super) fn normalize(
                     continue;
                 }
             }
-        } else if let Some(inner) = command.find_subcommand(text) {
-            command = inner;
-            command_name = format!("{command_name} {}", inner.get_name());
+        } else if let Some(inner) = selected.find(text) {
+            selected = inner;
+            selected_parser = Some(help::own_parser(inner));
+            command_name = format!("{command_name} {}", inner.name);
             normalized.push(word);
             normalized.extend(properties.iter().cloned());
             continue;

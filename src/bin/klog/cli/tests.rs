@@ -69,7 +69,7 @@ fn short_help_fits_one_screen_and_names_every_flag() {
 #[test]
 fn long_help_has_details_choices_and_examples() {
     for_each_help(unwrapped_parser(), |command, short, long| {
-        let args = if command.name == "klog" { global_args() } else { command.args.clone() };
+        let args = if command.name == "klog" { global_args() } else { command.args.to_vec() };
         let texts: Vec<String> = args
             .iter()
             .flat_map(|arg| help::choices(arg).into_iter().chain([help::full_help(arg)]))
@@ -127,7 +127,7 @@ fn cluster_lists_its_subcommands_under_headings() {
 #[test]
 fn documented_defaults_match_the_declared_ones() {
     for_each_help(parser(), |command, _, _| {
-        for arg in &command.args {
+        for arg in command.args.iter() {
             let help = help::full_help(arg);
             if let (Some(default), true) =
                 (arg.get_default_values().first(), help.contains("[default: "))
@@ -240,7 +240,7 @@ fn usage_errors_are_one_sentence_and_a_hint() {
         ),
     ] {
         let args = ["klog"].into_iter().chain(line.split(' ')).map(OsString::from).collect();
-        let (args, command_name) = normalize::normalize(&parser(), args).unwrap();
+        let (args, command_name) = normalize::normalize(&root(), args).unwrap();
         let error = parser().try_get_matches_from(args).unwrap_err();
         let failure = classify(&usage_error::handle(&error, parser(), &command_name).unwrap_err());
         assert_eq!(
