@@ -211,10 +211,10 @@ fn member_with_a_timeout_stops_waiting_for_unstable_offsets() {
 fn producer_timed_out_at_its_last_epoch_recovers_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let mut node = Node::open(
-        &data,
-        &["--set", "transaction.abort.timed.out.transaction.cleanup.interval.ms=50"],
-    );
+    // Each of the 32,767 epochs would wait for a sync, which a killed process does not need.
+    let cached = "--set=log.write.caching=true";
+    let prompt = "--set=transaction.abort.timed.out.transaction.cleanup.interval.ms=50";
+    let mut node = Node::open(&data, &[cached, prompt]);
     let mut conn = connect(&node);
     let first = init(&mut conn);
     let again = InitProducerIdRequest {

@@ -97,6 +97,7 @@ fn man_pages_render_without_warnings() {
         let output = man
             .env("MANWIDTH", "80")
             .env("LC_ALL", "C.UTF-8")
+            .env("MAN_DISABLE_SECCOMP", "1") // building its filters takes longer than rendering
             .arg("--warnings")
             .arg("-l")
             .arg(dir.join(name))

@@ -116,6 +116,8 @@ const REREAD_INTERVAL_MS: u64 = 250;
 #[derive(Debug)]
 pub struct FetchSessions {
     slots_max: usize,
+    /// The limit for all sessions together.
+    partitions_max: usize,
     next_id: u64,
     metadata_index: u64,
     sessions: BTreeMap<i32, Session>,
@@ -167,7 +169,13 @@ impl FetchSessions {
     /// (`max.incremental.fetch.session.cache.slots`). `seed` initializes the generator of session
     /// ids.
     pub fn new(slots_max: usize, seed: u64) -> FetchSessions {
-        FetchSessions { slots_max, next_id: seed, metadata_index: 0, sessions: BTreeMap::new() }
+        FetchSessions {
+            slots_max,
+            partitions_max: FETCH_SESSION_PARTITIONS_MAX,
+            next_id: seed,
+            metadata_index: 0,
+            sessions: BTreeMap::new(),
+        }
     }
 
     /// Records how far this node has applied the metadata log. Call before [`FetchSessions::open`].
@@ -377,7 +385,7 @@ impl FetchSessions {
     ) -> i32 {
         if (by_replica && requested.is_empty())
             || !has_valid_names(&requested)
-            || requested.len() > FETCH_SESSION_PARTITIONS_MAX
+            || requested.len() > self.partitions_max
         {
             return 0;
         }
@@ -437,7 +445,7 @@ impl FetchSessions {
     /// therefore cannot crowd out the rest.
     fn evict_excess(&mut self, now: Tick) {
         while self.sessions.values().map(|session| session.positions.len()).sum::<usize>()
-            > FETCH_SESSION_PARTITIONS_MAX
+            > self.partitions_max
         {
             let largest = self.sessions.iter().max_by_key(|(_, session)| {
                 (!session.by_replica, session.positions.len(), session.last_used)
@@ -856,10 +864,16 @@ mod tests {
         assert_eq!(sessions.sessions.len(), 1);
     }
 
+    const SMALL_LIMIT: usize = 500;
+
+    fn with_small_limit() -> FetchSessions {
+        FetchSessions { partitions_max: SMALL_LIMIT, ..FetchSessions::new(10, 1) }
+    }
+
     #[test]
     fn session_size_is_bounded() {
-        let mut sessions = FetchSessions::new(10, 1);
-        let many: Vec<(i32, i64)> = (0..300_000).map(|partition| (partition, 0)).collect();
+        let mut sessions = with_small_limit();
+        let many: Vec<(i32, i64)> = (0..300).map(|partition| (partition, 0)).collect();
         let first = start(&mut sessions, T0, false, request(0, 0, &many));
         let second = start(&mut sessions, T1, false, request(0, 0, &many));
         assert!(first > 0 && second == 0, "the second has no room");
@@ -877,19 +891,19 @@ mod tests {
     #[test]
     fn huge_session_does_not_block_others() {
         let all: Vec<(i32, i64)> =
-            (0..).map(|partition| (partition, 0)).take(FETCH_SESSION_PARTITIONS_MAX).collect();
+            (0..).map(|partition| (partition, 0)).take(SMALL_LIMIT).collect();
         let few = &all[..2];
         let most = &all[1..];
         // The time of the second request, whether it comes from a follower, and its partitions.
         for (now, by_replica, wanted) in
             [(T1, false, few), (T1, true, &all), (T0.plus_ms(IDLE_MS), false, &all)]
         {
-            let mut sessions = FetchSessions::new(10, 1);
+            let mut sessions = with_small_limit();
             assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
             assert_ne!(start(&mut sessions, now, by_replica, request(0, 0, wanted)), 0);
             assert_eq!(sessions.sessions.len(), 1);
         }
-        let mut sessions = FetchSessions::new(10, 1);
+        let mut sessions = with_small_limit();
         let replica = start(&mut sessions, T0, true, request(0, 0, &[(0, 0)]));
         assert_ne!(start(&mut sessions, T0, false, request(0, 0, most)), 0);
         assert!(sessions.open(T1, &mut request(replica, 1, few), false).is_ok());

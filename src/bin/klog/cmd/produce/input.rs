@@ -359,9 +359,9 @@ impl Feeder<'_, '_> {
                 self.stats.warn_once([AVRO_AS_JSON], out);
             }
         }
-        let first_line = source.bytes().split(|byte| *byte == b'\n').next().unwrap_or_default();
+        let first_line = || source.bytes().split(|byte| *byte == b'\n').next().unwrap_or_default();
         if matches!(self.framing, Framing::JsonLines)
-            && memchr::memmem::find(first_line, b"\"value_schema_id\":").is_some()
+            && memchr::memmem::find(first_line(), b"\"value_schema_id\":").is_some()
             && !self.sink.has_value_schema()
         {
             self.stats.warn_once([KCAT_AVRO_AS_JSON], out);
