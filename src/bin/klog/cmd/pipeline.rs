@@ -81,11 +81,8 @@ pub struct PipelineArgs {
     #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
     pub proto_path: Vec<PathBuf>,
     /// Schema registry
-    ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file,
-    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
-    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty, hide_short_help = true)]
+    #[arg(long_help = args::REGISTRY_HELP)]
     pub registry: Option<String>,
 }
 

@@ -84,9 +84,9 @@ codes! {
     NotDone "not_done" "A reassignment is still running";
     NotDeleted "not_deleted" "`--prune` was skipped after a failure";
     Impossible "impossible" "The cluster cannot be changed as the file says";
-    LockedOut "locked_out" "The plan would lock out the user who runs it";
+    LockedOut "locked_out" "The change would lock out its user, or a local cluster's commands";
     StateTopic "state_topic" "A service keeps its state in the topic";
-    CleanupPolicy "cleanup_policy" "The topic's `cleanup.policy` forbids it";
+    CleanupPolicy "cleanup_policy" "The topic's `cleanup.policy` lacks that cleanup";
     NoTimestamps "no_timestamps" "The records have no timestamps";
 
     // Groups and transactions
@@ -129,7 +129,7 @@ codes! {
 
     // Copies, mirrors and redrives
     TopicRemade "topic_remade" "The topic was deleted or recreated";
-    TopicHidden "topic_hidden" "The target topic is not in the metadata";
+    TopicHidden "topic_hidden" "The metadata omits a topic, as for lack of an ACL";
     SourceCut "source_cut" "The source was truncated";
     SourceGap "source_gap" "Records were deleted before they were read";
     TargetCut "target_cut" "The target lost acknowledged records";
@@ -137,7 +137,7 @@ codes! {
     RecordExpired "record_expired" "A record is older than the target's retention";
     FilterChanged "filter_changed" "The filter differs from the earlier run's";
     GroupInUse "group_in_use" "The progress group belongs to an application";
-    PositionUnknown "position_unknown" "An offset is too old to translate";
+    PositionUnknown "position_unknown" "An offset is too old to translate to the target";
     MirrorLoop "mirror_loop" "Mirrors would form a loop";
     PartitionCountsDiffer "partition_counts_differ" "The compared topics differ in partitions";
     CannotRedrive "cannot_redrive" "A dead letter has no usable origin";
@@ -159,7 +159,7 @@ codes! {
     IncompatibleSchema "incompatible_schema" "The compatibility level forbids the schema";
     SchemaMismatch "schema_mismatch" "A record does not match its schema";
     SchemaConflict "schema_conflict" "A copy would overwrite a schema";
-    KeyHasSchema "key_has_schema" "A key with a schema cannot be hashed";
+    KeyHasSchema "key_has_schema" "`--partitioner` cannot hash a key with a schema";
     CannotDecode "cannot_decode" "`topic diff` cannot use a record's schema";
 
     // Local clusters and data directories
@@ -174,7 +174,7 @@ codes! {
     PortTaken "port_taken" "A port is in use";
     PortKept "port_kept" "A running cluster cannot change its port";
     NodeNotStarted "node_not_started" "A node did not start";
-    WrongState "wrong_state" "The node's state forbids it";
+    WrongState "wrong_state" "The node is not in the state that the command needs";
     CutOff "cut_off" "The node is isolated";
     ReplicaDown "replica_down" "A needed replica is down";
     UnderReplicated "under_replicated" "Replicas did not catch up";
@@ -184,7 +184,7 @@ codes! {
     TopicsNotMade "topics_not_made" "The topics were not created";
     FaultNotSet "fault_not_set" "The fault was not set";
     DataTaken "data_taken" "A broker is using the directory";
-    DataForeign "data_foreign" "The directory has foreign data";
+    DataForeign "data_foreign" "The data directory has unrelated files";
     DataOfOther "data_of_other" "Another cluster owns the directory";
     DataLost "data_lost" "The only voter has lost its data";
     OtherUser "other_user" "Another user owns the directory";

@@ -89,7 +89,8 @@ pub fn command() -> Subcommand {
         .details(
             "Deletes all topics, groups, schemas, users, ACLs, quotas and dynamic configs. It \
              then reads the file of the last 'klog cluster up -f' again, and creates its topics, \
-             users, ACLs, schemas and seed records. If that fails, nothing has changed.\n\n\
+             users, ACLs, quotas, group configs, schemas and seed records. If that fails, nothing \
+             has changed.\n\n\
              All nodes and services restart on their addresses, and all faults are cleared. \
              Snapshots are kept. It waits for the members of groups to rejoin, and warns if \
              they do not. Open clients may still skip or repeat records.\n\n\

@@ -127,9 +127,12 @@ pub fn command() -> Subcommand {
              topics    {NAME: {partitions, replicas, configs}}\n\
              users     a list of {name, password}\n\
              acls      a list of {user, allow or deny, topic, group, …}\n\
+             quotas    a list of {user, client-id or ip, limits}\n\
              schemas   a list of {subject, file, …}\n\
              seeds     a list of {topic, file, …}, loaded once\n\
              traffic   like seeds, but produced while the cluster is up\n\
+             faults    a list of {api, error, delay, …}\n\
+             group-configs, as {GROUP: {KEY: VALUE}}\n\
              tls, sasl, expose, with and registry-authorize, like the flags\n\n\
              The options --tls, --sasl, --expose, --with and --registry-authorize are saved until \
              --without turns them off. klog writes client properties for Java and librdkafka to \

@@ -170,11 +170,8 @@ pub struct ProduceArgs {
     #[arg(long, value_name = "ZONE", hide_short_help = true)]
     pub time_zone: Option<String>,
     /// Schema registry
-    ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file,
-    /// KLOG_SCHEMA_REGISTRY_URL, the profile, the local cluster's registry.
-    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty, hide_short_help = true)]
+    #[arg(long_help = args::REGISTRY_HELP)]
     pub registry: Option<String>,
     /// Parse the input with a format string
     #[arg(short, long)]

@@ -31,11 +31,8 @@ pub const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
 #[derive(clap::Args)]
 pub struct RegistryArgs {
     /// Schema registry
-    ///
-    /// Defaults to the first of: schema.registry.url in -X or the -F file, --profile,
-    /// KLOG_SCHEMA_REGISTRY_URL, the current profile, the local cluster's registry.
-    /// KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD sets basic authentication.
     #[arg(long, value_name = "URL", value_parser = args::non_empty)]
+    #[arg(long_help = args::REGISTRY_HELP)]
     pub registry: Option<String>,
 }
 

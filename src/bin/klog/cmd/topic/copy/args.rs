@@ -28,8 +28,8 @@ pub struct CopyArgs {
     /// It may change .key, .value, .headers and .timestamp. No result drops the record, and several
     /// results write several. A tombstone stays a tombstone. A record with a schema is encoded
     /// again, and one whose key changes is partitioned again. hmac(KEY) gives stable pseudonyms.
-    /// The copy fails before it starts if no record has a field that EXPR edits. Write
-    /// .value.email? for one that may be absent.
+    /// The copy fails before it starts if the schema or the records show that a name in EXPR is
+    /// misspelled. Write .value.email? to allow such a name.
     #[arg(long, value_name = "EXPR", conflicts_with = "no_records")]
     pub map: Option<String>,
     /// Encode values with this schema
