@@ -23,14 +23,15 @@ def figure_of(row: str) -> str:
 
 # (heading, peer) -> label -> figure
 SECTIONS = {
-    ("Broker throughput with write caching, relative to Apache Kafka", "Kafka"): {
-        "Produce, one record per request": "produce-1x100B, requests/s",
-        "Produce, 16 KiB requests": "produce-16KiB, MB/s",
-        "Produce, 1 MB requests": "produce-1MB, MB/s",
-        "Produce, 1 MB, three replicas": figure_of("replicated"),
+    ("Broker throughput, relative to Apache Kafka, which does not sync", "Kafka"): {
+        "Produce, single records, acks=1": "produce-1x100B, requests/s",
+        "Produce, 16 KiB, acks=1": "produce-16KiB, MB/s",
+        "Produce, 1 MB, acks=1": "produce-1MB, MB/s",
+        "Produce, one at a time, acks=all": "produce-1x100B-serial, requests/s",
+        "Produce, 1 MB, 3 replicas, acks=all": figure_of("replicated"),
         "Fetch, 1 MiB": "fetch-1MiB, MB/s",
     },
-    ("Work per second of broker CPU with write caching, relative to Apache Kafka", "Kafka"): {
+    ("Work per second of broker CPU, relative to Apache Kafka", "Kafka"): {
         "Java producer, 1 KiB records": "producer-perf 1 KiB, broker CPU s/GB",
         "Java consumer": "consumer-perf, broker CPU s/GB",
         **{row.title: figure_of(name) for name, row in ROWS.items() if row.peer == "Kafka" and row.nodes == 1},

@@ -8,15 +8,12 @@ import subprocess
 import tempfile
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 KAFKA_SCRIPT = Path(__file__).resolve().parent / "kafka"
 # klog negotiates this suite by default. The client checks it on every connection.
 CIPHER = "TLS_AES_256_GCM_SHA384"
-# Gives klog the guarantees that Kafka has by default. durability.py compares the synced modes.
-AS_KAFKA = "log.write.caching=true"
 
 
 def free_port() -> int:
@@ -84,10 +81,10 @@ class Klog(Server):
 class Klogs(Server):
     """Three nodes of a local cluster."""
 
-    def __init__(self, binary: Path, work: Path, configs: Sequence[str] = (AS_KAFKA,)) -> None:
+    def __init__(self, binary: Path, work: Path) -> None:
         self.binary, self.data = binary, work / "clusters"
         began = time.monotonic()
-        self.run("up", "-n", "3", "--port", "auto", "-d", "--set", "min.insync.replicas=2", *(f"--set={one}" for one in configs))
+        self.run("up", "-n", "3", "--port", "auto", "-d")
         self.up_ms = (time.monotonic() - began) * 1000
         status = json.loads(self.run("status", "--json"))
         self.address, self.pids = status["brokers"], [node["pid"] for node in status["nodes"]]

@@ -61,7 +61,7 @@ def run(server: Server, binary: Path, load: Load, seconds: float) -> str:
 def start_klogs(binary: Path, work: Path, delay_ms: int) -> Klogs:
     os.environ.update(LD_PRELOAD=str(work / "slow_sync.so") if delay_ms else "", SLOW_SYNC_US=str(1000 * delay_ms))
     try:
-        return Klogs(binary, Path(tempfile.mkdtemp(dir=work)), configs=[])
+        return Klogs(binary, Path(tempfile.mkdtemp(dir=work)))
     finally:
         del os.environ["LD_PRELOAD"]
 

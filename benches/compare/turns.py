@@ -11,7 +11,7 @@ from pathlib import Path
 from meter import Sample
 from report import Results
 from rows import CPU, MEMORY, ROWS, SECONDS, Row
-from servers import AS_KAFKA, Kafka, Klog, Klogs, Server, TlsListener
+from servers import Kafka, Klog, Klogs, Server, TlsListener
 from target import Target, Turn
 from wire_load import cpu_seconds
 
@@ -38,7 +38,7 @@ class Runner:
     def compare(self, names: list[str]) -> None:
         for (is_client, nodes), group in groupby(names, lambda name: (bool(ROWS[name].peer_load), ROWS[name].nodes)):
             with ExitStack() as stack:
-                server, other = stack.enter_context(self.start(self.binary, nodes, is_client)), None
+                server, other = stack.enter_context(self.start(self.binary, nodes)), None
                 if self.baseline or self.with_peer:
                     other = server if is_client else stack.enter_context(self.start(self.baseline, nodes))
                 for name in group:
@@ -62,14 +62,13 @@ class Runner:
                 return turn(factor)
 
     @contextmanager
-    def start(self, binary: Path | None, nodes: int, is_durable: bool = False) -> Iterator[Server]:
-        """Starts a klog binary, or Apache Kafka for None. Clients are compared on a broker with klog's defaults."""
+    def start(self, binary: Path | None, nodes: int) -> Iterator[Server]:
+        """Starts a klog binary, or Apache Kafka for None."""
         server: Server
-        configs = CONFIGS if is_durable else [*CONFIGS, AS_KAFKA]
         with tempfile.TemporaryDirectory(dir=self.work) as data:
             if nodes == 1:
                 tls = TlsListener(self.work / "broker.pem")
-                server = Klog(binary, Path(data), *configs, tls=tls) if binary else Kafka(self.env, 1, *KAFKA_CONFIGS, tls=tls)
+                server = Klog(binary, Path(data), *CONFIGS, tls=tls) if binary else Kafka(self.env, 1, *KAFKA_CONFIGS, tls=tls)
             else:
                 server = Klogs(binary, Path(data)) if binary else Kafka(self.env, nodes, *KAFKA_CONFIGS, "min.insync.replicas=2")
             try:
