@@ -1,7 +1,7 @@
 //! Long-running `klog consume`: broker outages, deleted, recreated and expanded topics, and the
 //! offsets committed meanwhile.
 
-use std::io;
+use std::io::{self, BufRead as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -552,6 +552,16 @@ fn following_consumer_discovers_new_partitions_and_topics() {
     let mut by_regex =
         ConsumeProcess::start(&node, &[&["-r", "t-.*", "-o", "end"][..], &fast_refresh].concat());
     named.expect("1\n");
+    // A partition that exists before the consumer has started would be read from its end.
+    let mut probes_count = 0;
+    until("the consumer has started", TEST_TIMEOUT, || {
+        probes_count += 1;
+        ok(&node, &["produce", "t-0"], format!("probe {probes_count}\n").as_bytes());
+        (rustix::io::ioctl_fionread(by_regex.stdout.get_ref()).unwrap() > 0).then_some(())
+    });
+    let last_probe = format!("probe {probes_count}");
+    assert!((&mut by_regex.stdout).lines().any(|line| line.unwrap() == last_probe));
+
     ok(&node, &["topic", "grow", "t-1", "2"], b"");
     ok(&node, &["produce", "t-1", "-p", "1"], b"2\n");
     named.expect("2\n");

@@ -104,6 +104,8 @@ fn records_that_cannot_be_decoded_are_the_same_on_every_route() {
         "in=exact_key&q=k2",
         "in=header&q=kind:a",
         "in=where&q=.headers.kind==%22b%22",
+        "in=where&q=.key==%22k1%22",
+        "in=where&q=.value_b64==null",
         "from=5&to=30",
     ] {
         let listed = setup.listed("dlt", query);

@@ -141,6 +141,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     // A shown command may run in a shell without the variable.
     let names_registry = args.registry.is_some()
         || std::env::var_os(session::registry::URL_VARIABLE).is_some_and(|url| !url.is_empty());
+    let named_registry = if names_registry { registry.as_ref() } else { None };
     let config = ConsoleConfig {
         local,
         read_only: args.read_only,
@@ -155,7 +156,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
         // The URL on the command line may contain a password, so use the parsed one.
         registry_flags: hints::format_flag(
             "--registry",
-            registry.as_ref().filter(|_| names_registry).map(|registry| registry.url()),
+            named_registry.map(|registry| registry.url()),
         ),
         client,
         registry,

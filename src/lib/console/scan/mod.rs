@@ -114,13 +114,13 @@ pub fn start(
     purpose: Purpose,
 ) -> Result<Scanner> {
     let (search, need, on_error) = match purpose {
-        // `--on-error skip` also leaves out a match whose key cannot be decoded.
-        Purpose::List if query.on_error() == OnError::Skip => {
+        Purpose::List if query.skips_undecoded_matches() => {
             (query.search.clone(), Need::Read, OnError::Skip)
         }
         Purpose::List => (query.search.clone(), Need::Displayed, query.on_error()),
         Purpose::Export if query.on_error() == OnError::Skip => {
-            (query.search.clone(), Need::Read, OnError::Fail)
+            let need = if query.skips_undecoded_matches() { Need::Read } else { Need::Passed };
+            (query.search.clone(), need, OnError::Fail)
         }
         Purpose::Export => (query.search.clone(), Need::Read, query.on_error()),
         Purpose::Redrive => (query.condition(), Need::Unused, OnError::Skip),

@@ -183,15 +183,25 @@ impl RecordQuery {
     /// Returns what the list, the export and the command do with a record that cannot be decoded.
     /// It is skipped only if the search cannot judge it, because dead letters are often such records.
     pub fn on_error(&self) -> OnError {
-        let needs_decoding = match &self.search {
+        // With stored bytes, an expression would see a binary key as null.
+        if self.reads("value") || self.reads("key") { OnError::Skip } else { OnError::Raw }
+    }
+
+    /// Returns whether a match is skipped if its key or its value cannot be decoded. A search of
+    /// the keys still lists a value that the Auto format cannot decode.
+    pub fn skips_undecoded_matches(&self) -> bool {
+        self.reads("value") || (self.reads("key") && self.formats != Formats::AUTO)
+    }
+
+    /// Returns whether the search may fail without the decoded `key` or `value`.
+    fn reads(&self, part: &str) -> bool {
+        match &self.search {
             Search::All | Search::Key(_) => false,
-            Search::Grep(argument) => argument.starts_with("v:"),
-            // With stored bytes, an expression would see a binary key or value as null.
+            Search::Grep(argument) => part == "value" && argument.starts_with("v:"),
             Search::Where(code) | Search::Jq(code) => {
-                code.contains("value") || code.contains("key")
+                code.split(part).skip(1).any(|rest| !rest.starts_with("_b64"))
             }
-        };
-        if needs_decoding { OnError::Skip } else { OnError::Raw }
+        }
     }
 
     pub fn range(&self) -> OffsetRange {
@@ -252,7 +262,7 @@ impl RecordQuery {
             let command = command.flag("-p", &partition.to_string());
             let command =
                 self.add_search_flags(request, command.flag("-o", &format!("{start}:{end}")));
-            commands.push(self.formats.add_flags(request, command.switch("-e", true)).to_string());
+            commands.push(self.add_format_flags(request, command.switch("-e", true)).to_string());
         }
         if commands.is_empty() {
             commands.push(self.command_for_range(request, page_len).to_string());
@@ -278,7 +288,7 @@ impl RecordQuery {
                 &if request.has("after") { String::new() } else { page_len.to_string() },
             );
         }
-        self.formats.add_flags(request, command.switch("-e", !request.has("tail")))
+        self.add_format_flags(request, command.switch("-e", !request.has("tail")))
     }
 
     /// Returns the search for a tool that cannot use the results of an expression.
@@ -293,6 +303,14 @@ impl RecordQuery {
     pub fn add_redrive_flags(&self, command: CommandLine) -> CommandLine {
         let on_error = if self.search == Search::All { OnError::Fail } else { OnError::Skip };
         self.condition().add_flags(command.flag("-o", &self.range_argument), on_error)
+    }
+
+    fn add_format_flags(&self, request: &PageRequest, command: CommandLine) -> CommandLine {
+        // `-s auto` would make `--on-error skip` leave out what the list shows as stored.
+        if self.on_error() == OnError::Skip && !self.skips_undecoded_matches() {
+            return command.switch("-J", true);
+        }
+        self.formats.add_flags(request, command)
     }
 
     fn add_search_flags(&self, request: &PageRequest, command: CommandLine) -> CommandLine {
