@@ -145,19 +145,16 @@ fn expression_that_fails_on_a_key_or_header_does_the_same_on_every_route() {
     let setup = Setup::new();
     let record = |key: &[u8], header| json!({ "key_b64": base64(key), "value": "v", "headers": [{ "name": "n", "value": header }] });
     setup.produce("t", [record(b"5", "1"), record(b"abc", "x"), record(b"\xff", "3")]);
-    for (condition, expected) in [("(.key|tonumber)%3E1", vec![0]), (".key==null", vec![])] {
+    for (condition, expected) in [
+        ("(.key|tonumber)%3E1", vec![0]),
+        (".key==null", vec![]),
+        ("(.headers.n|tonumber)%3E1", vec![2]),
+    ] {
         let query = format!("in=where&q={condition}");
         let expected = BTreeSet::from_iter(expected);
         assert_eq!(setup.listed("t", &query), expected, "{query}");
         assert_eq!(offsets(&setup.run_command("t", &query)), expected, "{query}");
     }
-
-    // Its command keeps records that cannot be decoded, and so cannot skip this one.
-    let events = json!(setup.events("t", "in=where&q=(.headers.n|tonumber)%3E1")).to_string();
-    assert!(events.contains("to skip such records, use try"), "{events}");
-    let query = "in=where&q=try%20((.headers.n|tonumber)%3E1)";
-    assert_eq!(setup.listed("t", query), BTreeSet::from([2]));
-    assert_eq!(offsets(&setup.run_command("t", query)), BTreeSet::from([2]));
 }
 
 #[test]

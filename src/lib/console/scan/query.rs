@@ -183,23 +183,22 @@ impl RecordQuery {
     /// Returns what the list, the export and the command do with a record that cannot be decoded.
     /// It is skipped only if the search cannot judge it, because dead letters are often such records.
     pub fn on_error(&self) -> OnError {
-        // With stored bytes, an expression would see a binary key as null.
-        if self.reads("value") || self.reads("key") { OnError::Skip } else { OnError::Raw }
+        // `--on-error raw` would stop where an expression fails, and show it binary data as null.
+        if self.reads_value() || self.search.is_expression() { OnError::Skip } else { OnError::Raw }
     }
 
-    /// Returns whether a match is skipped if its key or its value cannot be decoded. A search of
-    /// the keys still lists a value that the Auto format cannot decode.
+    /// Returns whether a match is skipped if its key or its value cannot be decoded. In the Auto
+    /// format, only a search of the values does that.
     pub fn skips_undecoded_matches(&self) -> bool {
-        self.reads("value") || (self.reads("key") && self.formats != Formats::AUTO)
+        self.reads_value() || (self.search.is_expression() && self.formats != Formats::AUTO)
     }
 
-    /// Returns whether the search may fail without the decoded `key` or `value`.
-    fn reads(&self, part: &str) -> bool {
+    fn reads_value(&self) -> bool {
         match &self.search {
             Search::All | Search::Key(_) => false,
-            Search::Grep(argument) => part == "value" && argument.starts_with("v:"),
+            Search::Grep(argument) => argument.starts_with("v:"),
             Search::Where(code) | Search::Jq(code) => {
-                code.split(part).skip(1).any(|rest| !rest.starts_with("_b64"))
+                code.replace("value_b64", "").contains("value")
             }
         }
     }
