@@ -2,7 +2,7 @@
 """Measures what idle partitions cost on three nodes with replication factor 3.
 
 Reports the idle CPU, the acks=all latency beside a small cluster, and the time to restart and to fail over with many partitions.
-Exits with 1 if an aim is missed. docs/performance.md describes the method.
+Exits with 1 if an aim is missed. README.md beside this file describes the method.
 """
 
 import argparse
