@@ -5,6 +5,7 @@
 //! topic that the user names may be shared all the same, so its keys start with their owner.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use siphasher::sip::SipHasher;
 
@@ -17,6 +18,9 @@ use crate::tools::read::blocking::read_records;
 use crate::tools::read::source::Ranges;
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
+
+const MARKER_TIMEOUT: Duration = Duration::from_secs(30);
+const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The part of an id that fits into the topic's name, together with a hash.
 const NAME_CHARS_MAX: usize = 200;
@@ -191,6 +195,26 @@ impl ProgressStore {
         Err(ToolError::new(ToolErrorKind::StateTopic, message).hint(hint))
     }
 
+    /// Returns the log start offset and the last stable offset, once that has reached `end` or
+    /// [`MARKER_TIMEOUT`] has passed. A commit is confirmed before its marker is synced, and until
+    /// then a reader would take the shorter log for a truncated one.
+    fn stable_range(
+        &self,
+        to: Endpoint<'_>,
+        end: Option<Offset>,
+    ) -> Result<(Offset, Offset), ToolError> {
+        let tps = std::slice::from_ref(&self.tp);
+        let deadline = Instant::now() + MARKER_TIMEOUT;
+        loop {
+            let watermarks = to.watermarks_at(tps, Isolation::ReadCommitted)?.require_all()?;
+            let (start, stable) = watermarks.of(&self.tp).unwrap_or_default();
+            if Some(stable) >= end || Instant::now() >= deadline {
+                return Ok((start, stable));
+            }
+            to.wait(async { tokio::time::sleep(MARKER_POLL_INTERVAL).await });
+        }
+    }
+
     /// Reads the committed records before `end`, or else before the last stable offset.
     fn read(
         &self,
@@ -199,9 +223,7 @@ impl ProgressStore {
         reporter: &dyn Reporter,
     ) -> Result<Entries, ToolError> {
         let isolation = Isolation::ReadCommitted;
-        let tps = std::slice::from_ref(&self.tp);
-        let watermarks = to.watermarks_at(tps, isolation)?.require_all()?;
-        let (start, stable) = watermarks.of(&self.tp).unwrap_or_default();
+        let (start, stable) = self.stable_range(to, end)?;
         let ranges = Ranges::from([(self.tp.clone(), start..end.unwrap_or(stable))]);
 
         let mut entries = Entries::new();
