@@ -78,7 +78,8 @@ pub struct ClientConfig {
 /// The acknowledgements that a producer requires (`acks`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
-    /// `0`: a record counts as delivered once it is sent. The broker does not respond.
+    /// `0`: a record counts as delivered once it is sent. The broker does not respond. A record
+    /// that may be too large for its topic is sent with `acks=1`.
     None,
     /// `1`: the leader has appended the record.
     Leader,

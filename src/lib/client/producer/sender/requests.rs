@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     Acks, BTreeMap, Batch, BrokerId, ClientError, Codec, Connection, PartitionSendState,
     ProduceRequest, ProduceResponse, ProduceResult, REQUEST_BYTES, Records, RequestPartitionData,
-    RequestTopicData, Sender, TaskResult, TopicName, TopicPartition, Uuid, ZSTD_VERSION,
+    RequestTopicData, Sender, TaskResult, TopicName, TopicPartition, Uuid, ZSTD_VERSION, lock,
 };
 
 impl Sender {
@@ -24,6 +24,22 @@ impl Sender {
             request.push((tp, batch));
         }
         self.send_request(broker, request).await;
+    }
+
+    /// Returns the configured acks, but `acks=1` in place of `acks=0` if a record may be too large
+    /// for its topic. The broker would reject it by closing the connection, which loses the
+    /// requests behind it.
+    fn acks_for(&self, batches: &[(TopicPartition, Batch)]) -> Acks {
+        let may_be_too_large = |(tp, batch): &(TopicPartition, Batch)| {
+            let limit = lock(&self.accumulator.topics).get(&tp.topic)?.batch_bytes_max()?;
+            Some(batch.uncompressed_len > limit)
+        };
+        match self.accumulator.config.acks {
+            Acks::None if batches.iter().any(|it| may_be_too_large(it) == Some(true)) => {
+                Acks::Leader
+            }
+            acks => acks,
+        }
     }
 
     /// Returns the request for `batches`, its record buffers by slot, and its highest version.
@@ -61,7 +77,7 @@ impl Sender {
                 .transactions
                 .as_ref()
                 .map(|transactions| transactions.id().to_owned()),
-            acks: self.accumulator.config.acks.wire(),
+            acks: self.acks_for(batches).wire(),
             timeout_ms: i32::try_from(request_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: topics.into_values().collect(),
         };
@@ -95,7 +111,7 @@ impl Sender {
             }
         };
 
-        if self.accumulator.config.acks == Acks::None {
+        if request.acks == Acks::None.wire() {
             self.accumulator.unacknowledged.record(broker, &connection);
             // A separate task sends it, so that a broker that stops reading does not delay the
             // others.
