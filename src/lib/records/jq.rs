@@ -251,7 +251,12 @@ impl JqFilter {
     /// Returns whether the expression needs the content of `key` or `value`: it names that member,
     /// and does not also handle binary data by naming its `_b64` form.
     pub fn reads(&self, member: &str) -> bool {
-        self.names(member) && !self.compiled.usage.names_base64_of(member)
+        self.compiled.usage.reads(member)
+    }
+
+    /// Like [`JqFilter::reads`], without compiling the expression. An invalid one reads nothing.
+    pub(crate) fn code_reads(code: &str, member: &str) -> bool {
+        syntax::parse(code).is_ok_and(|term| Usage::of(&term).reads(member))
     }
 
     /// Returns the results for a record. No results means that the record is filtered out.

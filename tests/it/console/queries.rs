@@ -106,6 +106,9 @@ fn records_that_cannot_be_decoded_are_the_same_on_every_route() {
         "in=where&q=.headers.kind==%22b%22",
         "in=where&q=.key==%22k1%22",
         "in=where&q=.value_b64==null",
+        "in=where&q=.value_b64!=null%20or%20.value!=null",
+        "in=where&q=.key!=%22value%22",
+        "in=where&q=.headers.value_type==null",
         "from=5&to=30",
     ] {
         let listed = setup.listed("dlt", query);

@@ -10,6 +10,7 @@ use crate::console::error::{PageError, Result};
 use crate::console::request::PageRequest;
 use crate::console::topology::{check_id, id_text};
 use crate::records::command_line::CommandLine;
+use crate::records::jq::JqFilter;
 use crate::records::offset_expr::{
     OffsetExpr, OffsetRange, parse_offset, parse_range, parse_typed,
 };
@@ -197,9 +198,7 @@ impl RecordQuery {
         match &self.search {
             Search::All | Search::Key(_) => false,
             Search::Grep(argument) => argument.starts_with("v:"),
-            Search::Where(code) | Search::Jq(code) => {
-                code.replace("value_b64", "").contains("value")
-            }
+            Search::Where(code) | Search::Jq(code) => JqFilter::code_reads(code, "value"),
         }
     }
 

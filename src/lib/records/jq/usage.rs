@@ -111,6 +111,11 @@ impl Usage {
         usage
     }
 
+    /// Returns whether the expression names `member`, and not its `_b64` form.
+    pub fn reads(&self, member: &str) -> bool {
+        self.members.contains(member) && !self.names_base64_of(member)
+    }
+
     /// Returns whether the expression names `{member}_b64`.
     pub fn names_base64_of(&self, member: &str) -> bool {
         self.members.iter().any(|name| name.strip_suffix("_b64") == Some(member))
