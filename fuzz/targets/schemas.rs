@@ -4,19 +4,33 @@
 
 use std::sync::LazyLock;
 
-use klog::internal::schema::{DecodeOptions, Fields, Scalars, Schema, SchemaType};
+use klog::internal::schema::{
+    DecodeOptions, Fields, ResolvedReference, Scalars, Schema, SchemaType,
+};
+
+macro_rules! text {
+    ($file:literal) => {
+        include_str!(concat!("../../tests/clients/schemas/", $file))
+    };
+}
 
 static SCHEMAS: LazyLock<Vec<Schema>> = LazyLock::new(|| {
-    let texts = [
-        (SchemaType::Avro, include_str!("../../tests/clients/schemas/order.avsc")),
-        (SchemaType::Avro, include_str!("../../tests/clients/schemas/payment.avsc")),
-        (SchemaType::Avro, include_str!("../../tests/clients/schemas/customer.avsc")),
-        (SchemaType::Protobuf, include_str!("../../tests/clients/schemas/order.proto")),
-        (SchemaType::Protobuf, include_str!("../../tests/clients/schemas/customer.proto")),
-        (SchemaType::Json, include_str!("../../tests/clients/schemas/order.json")),
+    let payments = [text!("payment.avsc"), text!("payment.proto"), text!("payment.json")];
+    let orders = [
+        (text!("order.avsc"), "shop.Customer", text!("customer.avsc")),
+        (text!("order.proto"), "customer.proto", text!("customer.proto")),
+        (text!("order.json"), "customer.json", text!("customer.json")),
     ];
-    let parse = |(language, text)| Schema::parse(language, text, &[]).expect("it is valid");
-    texts.map(parse).into()
+    let languages = [SchemaType::Avro, SchemaType::Protobuf, SchemaType::Json];
+    let mut schemas = Vec::new();
+    for ((language, payment), (order, name, text)) in
+        languages.into_iter().zip(payments).zip(orders)
+    {
+        let customer = ResolvedReference { name: name.to_owned(), text: text.to_owned() };
+        schemas.push(Schema::parse(language, payment, &[]).expect("it is valid"));
+        schemas.push(Schema::parse(language, order, &[customer]).expect("it is valid"));
+    }
+    schemas
 });
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

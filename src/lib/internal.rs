@@ -672,7 +672,9 @@ pub mod registry {
 
 #[cfg(feature = "registry")]
 pub mod schema {
-    pub use crate::schema::{AnomalyKind, DecodeOptions, Fields, Scalars, Schema, SchemaType};
+    pub use crate::schema::{
+        AnomalyKind, DecodeOptions, Fields, ResolvedReference, Scalars, Schema, SchemaType,
+    };
     #[cfg(feature = "cli")]
     pub use crate::schema::{GenerateOptions, Generator};
 }
