@@ -175,7 +175,9 @@ impl From<ScanError> for PageError {
             | PipelineErrorKind::Interrupted
             | PipelineErrorKind::KeyHasSchema
             | PipelineErrorKind::Unmasked
-            | PipelineErrorKind::Unmappable => "to use the stored bytes, select the Raw format",
+            | PipelineErrorKind::Unmappable => {
+                "to use the stored bytes, select Raw as the format of that part"
+            }
         };
         if is_retriable {
             PageError::unavailable("Cannot reach the schema registry", &error).with_line(hint)

@@ -120,7 +120,7 @@ export async function schemaChecks({ origin, prefix }) {
     await shows("#scan-warnings", /cannot be decoded/);
     await open(`${origin}/topics/${topic}/records?in=value&q=id`);
     await press("CSV", "link");
-    await shows("#export-error", /select the Raw format/);
+    await shows("#export-error", /select Raw as the format/);
   });
 
   await check("a comparison marks a reference that has changed", async () => {

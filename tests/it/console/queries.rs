@@ -109,6 +109,10 @@ fn records_that_cannot_be_decoded_are_the_same_on_every_route() {
         "in=where&q=.value_b64!=null%20or%20.value!=null",
         "in=where&q=.key!=%22value%22",
         "in=where&q=.headers.value_type==null",
+        "in=where&q=.key==%22k1%22&key_format=text",
+        "in=jq&q=select(.key==%22k1%22)",
+        "in=jq&q=select(.key==%22k1%22)&key_format=raw",
+        "in=jq&q=select(.offset%3E4)&key_format=hex",
         "from=5&to=30",
     ] {
         let listed = setup.listed("dlt", query);

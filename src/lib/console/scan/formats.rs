@@ -66,7 +66,7 @@ impl Formats {
     pub(in crate::console) fn pipeline(
         self,
         console: &Console,
-        need: Need,
+        needs: Needs,
         on_error: OnError,
     ) -> Pipeline {
         let [key, value] = self
@@ -79,7 +79,6 @@ impl Formats {
             registry: console.config.registry.clone(),
             ..Decodings::default()
         };
-        let needs = Needs::both(need);
         let output = Presentation { needs, nesting: Nesting::Decoded, ..Presentation::default() };
         Pipeline { decodings, output, on_error, ..Pipeline::default() }
     }
@@ -90,7 +89,8 @@ impl Formats {
         console: &Console,
         stored: &RecordView<'_>,
     ) -> Result<ShownRecord> {
-        let mut worker = self.pipeline(console, Need::Displayed, OnError::Fail).worker();
+        let mut worker =
+            self.pipeline(console, Needs::both(Need::Displayed), OnError::Fail).worker();
         let shown = worker.process(stored, |selected| {
             Ok(ShownRecord {
                 record: OwnedRecord::of(&selected.view),
@@ -124,22 +124,32 @@ impl Formats {
         command: CommandLine,
     ) -> CommandLine {
         let has_registry = request.console.config.registry.is_some();
-        let names = self.0.map(|name| {
-            if matches!(name, "text" | "hex") || (name == "auto" && !has_registry) {
-                "raw"
-            } else {
-                name
-            }
+        if self == Formats::AUTO {
+            return command.flag("-s", if has_registry { "auto" } else { "" }).switch("-J", true);
+        }
+        self.add_deserializers(Some(if has_registry { "auto" } else { "raw" }), command)
+    }
+
+    /// Like [`Formats::add_flags`], but leaves a part in the Auto format to the command's default.
+    pub(in crate::console) fn add_chosen_flags(self, command: CommandLine) -> CommandLine {
+        self.add_deserializers(None, command)
+    }
+
+    /// `auto` is the deserializer for the Auto format, if the command is to name one.
+    fn add_deserializers(self, auto: Option<&str>, mut command: CommandLine) -> CommandLine {
+        let names = self.0.map(|name| match name {
+            "text" | "hex" => Some("raw"),
+            "auto" => auto,
+            name => Some(name),
         });
-        let command = match names {
-            _ if self == Formats::AUTO => {
-                command.flag("-s", if has_registry { "auto" } else { "" })
+        if names == [Some("raw"); 2] {
+            return command.switch("--raw", true).switch("-J", true);
+        }
+        for (part, name) in ["key", "value"].into_iter().zip(names) {
+            if let Some(name) = name {
+                command = command.flag("-s", &format!("{part}={name}"));
             }
-            ["raw", "raw"] => command.switch("--raw", true),
-            [key, value] => {
-                command.flag("-s", &format!("key={key}")).flag("-s", &format!("value={value}"))
-            }
-        };
+        }
         command.switch("-J", true)
     }
 }

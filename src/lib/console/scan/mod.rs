@@ -19,7 +19,7 @@ use crate::records::offset_expr::OffsetExpr;
 use crate::tools::Silent;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::OwnedRecord;
-use crate::tools::read::pipeline::{Need, OnError};
+use crate::tools::read::pipeline::{Need, Needs, OnError};
 use crate::tools::read::scan::{ScanLimit, ScanParams, Scanner, for_each_view, next_records};
 use crate::tools::read::source::{Ranges, Source};
 use crate::types::{Offset, TopicName, TopicPartition};
@@ -113,21 +113,18 @@ pub fn start(
     output: &Output,
     purpose: Purpose,
 ) -> Result<Scanner> {
-    let (search, need, on_error) = match purpose {
-        Purpose::List if query.skips_undecoded_matches() => {
-            (query.search.clone(), Need::Read, OnError::Skip)
-        }
-        Purpose::List => (query.search.clone(), Need::Displayed, query.on_error()),
-        Purpose::Export if query.on_error() == OnError::Skip => {
-            let need = if query.skips_undecoded_matches() { Need::Read } else { Need::Passed };
-            (query.search.clone(), need, OnError::Fail)
-        }
-        Purpose::Export => (query.search.clone(), Need::Read, query.on_error()),
-        Purpose::Redrive => (query.condition(), Need::Unused, OnError::Skip),
+    let (needs, on_error) = match (&purpose, query.on_error()) {
+        (Purpose::List, OnError::Skip) => (query.needs(Need::Displayed), OnError::Skip),
+        (Purpose::List, on_error) => (Needs::both(Need::Displayed), on_error),
+        (Purpose::Export, OnError::Skip) => (query.needs(Need::Passed), OnError::Fail),
+        (Purpose::Export, on_error) => (Needs::both(Need::Read), on_error),
+        (Purpose::Redrive, _) => (Needs::default(), OnError::Skip),
     };
+    let search =
+        if matches!(purpose, Purpose::Redrive) { query.condition() } else { query.search.clone() };
     let params = ScanParams {
         topic: &query.topic,
-        pipeline: query.formats.pipeline(console, need, on_error),
+        pipeline: query.formats.pipeline(console, needs, on_error),
         search: &search,
         times: query.times(),
         program: &console.config.program,

@@ -17,7 +17,7 @@ use crate::records::offset_expr::{
 use crate::records::time::{format_time, now_ms};
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::Order;
-use crate::tools::read::pipeline::OnError;
+use crate::tools::read::pipeline::{Need, Needs, OnError};
 use crate::tools::read::scan::Search;
 use crate::tools::read::source::Ranges;
 use crate::tools::read::time_range::TimeFilter;
@@ -188,10 +188,12 @@ impl RecordQuery {
         if self.reads_value() || self.search.is_expression() { OnError::Skip } else { OnError::Raw }
     }
 
-    /// Returns whether a match is skipped if its key or its value cannot be decoded. In the Auto
-    /// format, only a search of the values does that.
-    pub fn skips_undecoded_matches(&self) -> bool {
-        self.reads_value() || (self.search.is_expression() && self.formats != Formats::AUTO)
+    /// Returns what a search with [`OnError::Skip`] needs of a match. A part in the Auto format is
+    /// needed only as `lenient`, unless the search reads values.
+    pub fn needs(&self, lenient: Need) -> Needs {
+        let need = |name| if name == "auto" && !self.reads_value() { lenient } else { Need::Read };
+        let [key, value] = self.formats.0.map(need);
+        Needs { key, value }
     }
 
     fn reads_value(&self) -> bool {
@@ -305,8 +307,8 @@ impl RecordQuery {
 
     fn add_format_flags(&self, request: &PageRequest, command: CommandLine) -> CommandLine {
         // `-s auto` would make `--on-error skip` leave out what the list shows as stored.
-        if self.on_error() == OnError::Skip && !self.skips_undecoded_matches() {
-            return command.switch("-J", true);
+        if self.on_error() == OnError::Skip && !self.reads_value() {
+            return self.formats.add_chosen_flags(command);
         }
         self.formats.add_flags(request, command)
     }
