@@ -43,7 +43,8 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let skipped = schema.decode_with(options, payload, &mut Vec::new());
     if whole.is_ok() {
         assert!(skipped.is_ok(), "a field can be decoded, but not skipped");
-        serde_json::from_slice::<serde_json::Value>(&json).expect("the output is JSON");
+        // A decimal can exceed the range of `serde_json::Value`.
+        serde_json::from_slice::<&serde_json::value::RawValue>(&json).expect("the output is JSON");
         let _ = schema.encode(&json, Scalars::Marked, &mut Vec::new());
     }
     let _ = schema.encode(payload, Scalars::Typed, &mut Vec::new());
