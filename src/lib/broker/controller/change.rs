@@ -239,8 +239,12 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Removes a broker that may have lost records from the ISR and the ELR, even if it is the last
-    /// member.
+    /// member. It moves to the last known ELR, unless records can still be committed without it.
     pub(super) fn mark_unverified(mut self, id: BrokerId) -> PartitionChange<'a> {
+        let was_eligible = self.target.isr.contains(&id) || self.target.elr.contains(&id);
+        if was_eligible && !self.target.last_known_elr.contains(&id) {
+            self.target.last_known_elr.push(id);
+        }
         self.target.isr.retain(|member| *member != id);
         self.lost = Some(id);
         self
@@ -310,7 +314,8 @@ impl<'a> PartitionChange<'a> {
 
     /// Whether the change removes every replica that could be elected without an unclean election.
     pub(super) fn drops_all_eligible(&self) -> bool {
-        let eligible = [&self.current.isr, &self.current.elr, &self.current.last_known_elr]
+        let last = self.current.last_known_leader();
+        let eligible = [&self.current.isr, &self.current.elr, last.as_slice()]
             .into_iter()
             .find(|ids| !ids.is_empty());
         eligible.is_some_and(|ids| !ids.iter().any(|id| self.target.replicas.contains(id)))
@@ -324,8 +329,11 @@ impl<'a> PartitionChange<'a> {
         config: ElectionConfig,
     ) -> Option<Partition> {
         self.complete_reassignment();
-        self.update_elr(elector.effective_min_isr(config, &self.target));
+        let min_in_sync = elector.effective_min_isr(config, &self.target);
+        self.update_elr(min_in_sync);
         self.elect_leader(elector);
+        // A leader from the ELR may commit records alone.
+        self.clear_elr_if_committing(min_in_sync);
         // A leader from outside the ISR may be the only replica that the reassignment waits for. No
         // ISR change would follow.
         self.complete_reassignment();
@@ -391,12 +399,6 @@ impl<'a> PartitionChange<'a> {
     /// Also updates the last known ELR, and clears both lists once the ISR is large enough.
     fn update_elr(&mut self, min_in_sync: usize) {
         let target = &mut self.target;
-        if target.isr.len() >= min_in_sync {
-            target.elr.clear();
-            target.last_known_elr.clear();
-            return;
-        }
-
         let left = self.current.isr.iter().filter(|id| !self.current.elr.contains(id));
         target.elr.extend(left);
         target.elr.retain(|id| {
@@ -406,11 +408,22 @@ impl<'a> PartitionChange<'a> {
         if target.isr.is_empty()
             && let Some(last) = self.current.isr.first()
         {
-            target.last_known_elr = vec![*last];
+            target.last_known_elr.retain(|id| id != last);
+            target.last_known_elr.insert(0, *last);
         }
-        target
-            .last_known_elr
-            .retain(|id| target.replicas.contains(id) && !target.emptied.contains(id));
+        target.last_known_elr.retain(|id| {
+            target.replicas.contains(id) && !target.isr.contains(id) && !target.emptied.contains(id)
+        });
+        self.clear_elr_if_committing(min_in_sync);
+    }
+
+    /// Clears the ELR and the last known ELR if the ISR is large enough to commit records, which
+    /// their members would lack.
+    fn clear_elr_if_committing(&mut self, min_in_sync: usize) {
+        if self.target.isr.len() >= min_in_sync {
+            self.target.elr.clear();
+            self.target.last_known_elr.clear();
+        }
     }
 
     /// Returns the active replicas, starting with the one that the metadata suggests has the most

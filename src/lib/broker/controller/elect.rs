@@ -165,7 +165,6 @@ pub(super) fn after_config_change(
     let after = image.after(records);
     let elector = Elector::new(&after, cx);
     elector.change_partitions(after.unsettled_partitions(), records, |partition| {
-        (partition.leader.is_none() || !partition.elr.is_empty())
-            .then(|| PartitionChange::new(partition))
+        partition.depends_on_min_isr().then(|| PartitionChange::new(partition))
     });
 }

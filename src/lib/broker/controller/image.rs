@@ -94,8 +94,9 @@ pub struct Partition {
     /// The eligible leader replicas (KIP-966). They left the ISR while it was below
     /// `min.insync.replicas`, so they still hold all committed records.
     pub elr: Vec<BrokerId>,
-    /// The last member of the ISR, once that is empty. It had every committed record, but may have
-    /// lost those that were not synced.
+    /// The former ISR and ELR members that had every committed record, but may have lost those that
+    /// were not synced. The last member of the ISR comes first, and the next one stands in for it
+    /// if it has lost its log.
     pub last_known_elr: Vec<BrokerId>,
     /// The former ISR members, the most recently removed first.
     pub left: Vec<BrokerId>,
@@ -135,8 +136,13 @@ impl Partition {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
+    /// Whether a change of `min.insync.replicas` can change this state.
+    pub(super) fn depends_on_min_isr(&self) -> bool {
+        self.leader.is_none() || !self.elr.is_empty() || !self.last_known_elr.is_empty()
+    }
+
     fn summary(&self) -> PartitionSummary<'_> {
-        let is_unsettled = self.leader.is_none() || !self.elr.is_empty() || self.is_reassigning();
+        let is_unsettled = self.depends_on_min_isr() || self.is_reassigning();
         PartitionSummary { replicas: &self.replicas, is_unsettled }
     }
 
@@ -323,7 +329,7 @@ impl ClusterImage {
         })
     }
 
-    /// Returns the partitions that are offline, have eligible leader replicas or are being
+    /// Returns the partitions that are offline, have an ELR or a last known ELR, or are being
     /// reassigned, in topic order. It does not visit the others.
     pub(super) fn unsettled_partitions(
         &self,

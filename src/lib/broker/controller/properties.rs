@@ -324,7 +324,7 @@ impl Run {
         }
         assert_eq!(restored, self.image, "a snapshot rebuilds the image");
         let unsettled = self.image.partitions().filter(|(_, _, partition)| {
-            partition.leader.is_none() || !partition.elr.is_empty() || partition.is_reassigning()
+            partition.depends_on_min_isr() || partition.is_reassigning()
         });
         assert!(self.image.unsettled_partitions().eq(unsettled));
         assert_eq!(self.image.partitions_count(), self.image.partitions().count());
@@ -374,7 +374,7 @@ fn check_partition(image: &ClusterImage, current: &Partition, min: usize, what: 
         "{what}"
     );
     assert!(
-        current.elr.is_empty() || current.isr.len() < min,
+        (current.elr.is_empty() && current.last_known_elr.is_empty()) || current.isr.len() < min,
         "an ELR only while nothing is committed: {what}"
     );
     let is_reassigning = !current.adding.is_empty() || !current.removing.is_empty();

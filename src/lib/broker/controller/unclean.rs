@@ -196,7 +196,7 @@ impl OfflinePartition {
     pub(crate) fn awaited_leaders(&self, image: &ClusterImage) -> Vec<BrokerId> {
         let Some(partition) = self.state(image) else { return Vec::new() };
         let eligible = [&partition.isr[..], &partition.elr[..]].concat();
-        if eligible.is_empty() { partition.last_known_elr.clone() } else { eligible }
+        if eligible.is_empty() { Vec::from_iter(partition.last_known_leader()) } else { eligible }
     }
 
     /// Whether the last known leader is a candidate, so that the election needs nobody's consent.

@@ -59,6 +59,34 @@ fn intact_leader_that_starts_last_leads_again() {
     );
 }
 
+/// The followers leave the ISR first, so the empty replica is its last member.
+#[test]
+fn follower_leads_after_a_blackout_in_which_the_leader_loses_its_disk() {
+    check(
+        || short_session().with("min.insync.replicas", 2),
+        |world| async move {
+            start(&world).await;
+            let [leader, followers @ ..] = [1, 2, 3].map(Machine);
+            create_known_topic(&world, &world.plan.nodes()).await;
+            produce(leader, &["a", "b"]).await;
+            let stopping =
+                [1, 2, 3].map(|id| world.nodes.take_down(Machine(id), Shutdown::PowerLoss));
+            let mut outages = futures_util::future::join_all(stopping).await;
+            let leader_outage = outages.remove(0);
+            world.nodes.record_replaced_files(leader);
+            leader_outage.empty_directory();
+
+            drop(outages);
+            let are_serving = || followers.iter().all(|it| world.nodes.serving(*it).is_some());
+            until("the followers serve", WAIT_TIMEOUT, are_serving).await;
+            drop(leader_outage);
+            wait_until_healthy(&world).await;
+            let leader = leader_known_to(&world, leader).expect("the cluster is healthy");
+            assert_eq!(RawClient::connect(leader).await.consume().await.0, ["a", "b"]);
+        },
+    );
+}
+
 /// Whichever replica leaves the ISR last, only one still has the records.
 #[test]
 fn longest_log_leads_after_all_replicas_lose_power() {
