@@ -218,6 +218,10 @@ fn expect_outage(scene: &Scene, script: &str, down: &ProxiedNode, verbs: [&str; 
         });
     };
     wait_for_metrics(1);
+    // A record counts before its acknowledgement is sent. If that is lost, it counts twice.
+    if script.contains("--share s") {
+        scene.ok("klog group wait s");
+    }
     assert_eq!(get(address, "/health").0, 200, "an idle job is healthy");
 
     down.set_disconnected(true);
