@@ -6,7 +6,7 @@
 //!
 //! | File | Contents |
 //! |---|---|
-//! | `simulation.rs` | One run: time, the network, fault injection, and the final recovery phase |
+//! | `simulation/` | One run: time, the network, fault injection, and the final recovery phase |
 //! | `simulation/invariants.rs` | Checks across nodes, and the condition for recovery |
 //! | `simulation/storage.rs` | Damaged files, and their detection and repair |
 //! | `simulation/stale.rs` | Restored backups and replaced disks |

@@ -38,7 +38,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/admin/listeners.rs", &["serve"]),
     ("tools/admin/required_acls.rs", &["acl add"]),
     ("tools/admin/reset.rs", &["group reset"]),
-    ("tools/copy/backup/", &["backup", "restore"]),
+    ("tools/backup/", &["backup", "restore"]),
     ("tools/copy/mirror/", &["mirror"]),
     ("tools/copy/redrive/", &["topic redrive"]),
     ("tools/copy/", &["topic copy", "mirror"]),

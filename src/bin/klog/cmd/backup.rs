@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use klog::client::{Cluster, TopicInfo, Topics};
-use klog::internal::tools::copy::backup::{Backup, BackupParams};
+use klog::internal::tools::backup::{Backup, BackupParams};
 use klog::internal::tools::{CancellationToken, Reporter as _, Side, ToolError};
 use regex::Regex;
 use serde::Serialize;

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use klog::client::ClientError;
 use klog::internal::records::time::{format_time, invalid_time_message, now_ms, parse_time};
-use klog::internal::tools::copy::backup::{
+use klog::internal::tools::backup::{
     Depth, Moment, MomentParams, MomentTopic, Restore, RestoreParams,
 };
 use klog::types::TopicName;

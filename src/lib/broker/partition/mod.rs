@@ -9,7 +9,7 @@
 //! | a fetch from a diverged log gets no records and does not count as progress | `read.rs` |
 //! | consumers read only below the high watermark or the last stable offset | `read.rs` |
 //! | a follower truncates exactly what its leader does not have | `follower.rs` |
-//! | no replica keeps a record whose tombstone or marker it can no longer fetch | `compaction.rs` |
+//! | no replica keeps a record whose tombstone or marker it can no longer fetch | `compaction/` |
 //! | a record is committed only once it is on the leader's disk | `sync.rs` |
 //! | only the leader applies retention | `maintenance.rs` |
 //! | a leader deletes the records of a trim that it missed | `trim.rs` |

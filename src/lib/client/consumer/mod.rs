@@ -1,6 +1,6 @@
 //! The consumer, which reads partitions that are assigned manually or by a group.
 //!
-//! The caller, the fetcher task (`fetcher.rs`) and the heartbeat task (`group/`) communicate
+//! The caller, the fetcher task (`fetcher/`) and the heartbeat task (`group/`) communicate
 //! through the state in `state.rs`.
 
 mod commit;

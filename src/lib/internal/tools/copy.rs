@@ -5,13 +5,6 @@ pub use crate::tools::copy::{
     check_checkpoint_group, require_acks,
 };
 
-pub mod backup {
-    pub use crate::tools::copy::backup::{
-        Backup, BackupParams, Depth, Moment, MomentParams, MomentTopic, Restore, RestoreParams,
-        RestoreSummary, RunSummary,
-    };
-}
-
 pub mod mirror {
     pub use crate::tools::copy::mirror::{
         Mirror, MirrorOptions, MirrorSummary, PlanEvent, TopicSelector, require_distinct_clusters,

@@ -1,5 +1,5 @@
 //! Tests of appends through a mapped window and with `pwrite`, and of padding, prefault jobs and
-//! tail removal. `appender.rs` defines these terms.
+//! tail removal. `mod.rs` defines these terms.
 
 use super::*;
 

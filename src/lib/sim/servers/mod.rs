@@ -10,7 +10,7 @@
 //! | `run.rs` | The phases of one run |
 //! | `world.rs` | What the tasks of a run share, and the first violation |
 //! | `nodes.rs` | Starting, stopping, crashing and restoring nodes; exits that are not allowed |
-//! | `faults.rs`, `faults/`, `operator.rs` | The faults; changes through the admin client |
+//! | `faults/`, `operator.rs` | The faults; changes through the admin client |
 //! | `workloads/` | The clients, each with the checks of its history |
 //! | `containment.rs` | The check that a fault does not spread to healthy nodes |
 //! | `convergence.rs` | The checks of the nodes' metadata and files after the recovery |

@@ -2,7 +2,6 @@
 //!
 //! The copy stops at the first record that cannot be delivered, so the target never has a gap.
 
-pub mod backup;
 mod checkpoints;
 mod copier;
 mod dead_letters;
@@ -11,9 +10,9 @@ mod group;
 pub mod mirror;
 pub mod redrive;
 pub mod resume;
-mod routes;
+pub(super) mod routes;
 mod run;
-mod write;
+pub(super) mod write;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -90,7 +89,7 @@ fn named_offset(bound: Option<OffsetExpr>) -> Option<Offset> {
     Offset::new(i64::try_from(offset).unwrap_or(i64::MAX))
 }
 
-fn partitions_of(topic: &TopicInfo) -> Vec<TopicPartition> {
+pub(super) fn partitions_of(topic: &TopicInfo) -> Vec<TopicPartition> {
     topic.partitions.iter().map(|partition| topic.tp(partition)).collect()
 }
 

@@ -13,7 +13,7 @@ use crate::tools::write::target::Target;
 use crate::tools::{Endpoint, ToolError};
 use crate::types::{TopicId, TopicName, TopicPartition};
 
-pub(super) struct Routes<'a> {
+pub(in crate::tools) struct Routes<'a> {
     to: Endpoint<'a>,
     follows: bool,
     by_source: BTreeMap<TopicName, Route<'a>>,
@@ -21,7 +21,7 @@ pub(super) struct Routes<'a> {
 }
 
 /// The destination of a source topic.
-pub(super) struct Route<'a> {
+pub(in crate::tools) struct Route<'a> {
     pub target: Target<'a>,
     /// Whether records keep their partition number. Otherwise the partitioner chooses.
     pub keeps_partitions: bool,

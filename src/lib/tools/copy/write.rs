@@ -122,7 +122,7 @@ impl Copier<'_> {
 }
 
 /// Passes all records to the job, or fails at the first that cannot be written.
-pub(super) fn write_fetched<'a>(
+pub(in crate::tools) fn write_fetched<'a>(
     fetched: &Fetched,
     route: &mut Route<'a>,
     job: &mut Job<'a>,

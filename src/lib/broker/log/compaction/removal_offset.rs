@@ -9,7 +9,7 @@
 //!
 //! A new removal offset is synced to this file before any tombstone or marker below it is removed.
 //! If the file is missing, as in the data of klog 0.1.1 and Apache Kafka, or damaged, everything
-//! that was ever compacted counts as below the removal offset. `broker/partition/compaction.rs` has the
+//! that was ever compacted counts as below the removal offset. `broker/partition/compaction/mod.rs` has the
 //! rules that use it.
 
 use std::io;

@@ -9,7 +9,7 @@ use crate::tools::admin::retention::{RETENTION_BYTES, RETENTION_MS, compacts, li
 use crate::tools::admin::topic_config::{
     CLEANUP_POLICY, Configs, affects_retention, effective, effective_after, overrides, values_equal,
 };
-use crate::tools::copy::backup::selected::MomentTopic;
+use crate::tools::backup::selected::MomentTopic;
 use crate::tools::copy::partitions_of;
 use crate::tools::write::create::{
     ConfigChanges, Probe, TopicCreator, TopicSpec, check_key_partitions, to_list,

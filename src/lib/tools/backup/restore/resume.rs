@@ -11,7 +11,7 @@ use super::claims::has_other_records;
 use super::{PartitionTarget, Restore};
 use crate::client::{ConsumerRecord, Isolation};
 use crate::tools::admin::topic_config::CLEANUP_POLICY;
-use crate::tools::copy::backup::format::offset;
+use crate::tools::backup::format::offset;
 use crate::tools::log_end::require_readable;
 use crate::tools::offsets::{NO_LEADER_TIMEOUT, Watermarks};
 use crate::tools::read::blocking::read_records;

@@ -37,3 +37,10 @@ pub mod write {
     pub mod job;
     pub mod target;
 }
+
+pub mod backup {
+    pub use crate::tools::backup::{
+        Backup, BackupParams, Depth, Moment, MomentParams, MomentTopic, Restore, RestoreParams,
+        RestoreSummary, RunSummary,
+    };
+}

@@ -124,6 +124,24 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "tools::backup",
+        &[
+            "types",
+            "os",
+            "protocol",
+            "config",
+            "client",
+            "schema",
+            "records",
+            "registry",
+            "tools",
+            "tools::read",
+            "tools::admin",
+            "tools::write",
+            "tools::copy",
+        ],
+    ),
+    (
         "cluster",
         &[
             "types",
@@ -198,6 +216,7 @@ const BINARY_MAY_IMPORT: &[&str] = &[
     "tools::admin",
     "tools::write",
     "tools::copy",
+    "tools::backup",
     "cluster",
     "console",
 ];
@@ -242,6 +261,7 @@ const ASYNC: &[&str] = &[
     "tools::admin",
     "tools::write",
     "tools::copy",
+    "tools::backup",
     "cluster",
     "console",
     "sim",
@@ -571,7 +591,7 @@ fn tidy_banned_constructs_are_absent() {
         // `support/wait.rs` has the only polling loop, which has a deadline.
         let sleeps = ["sleep(", "park_timeout("].iter().any(|call| source.text.contains(call));
         if sleeps
-            && source.path != "tests/it/tidy.rs"
+            && source.path != "tests/it/tidy/mod.rs"
             && !source.path.starts_with("tests/it/support")
         {
             bad.push(format!(

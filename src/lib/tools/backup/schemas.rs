@@ -26,7 +26,7 @@ pub(super) fn fetch(
     let Some(topic) = find_registry_topic(from)? else { return Ok(Archive::default()) };
     let isolation = Isolation::ReadCommitted;
     let logs =
-        from.watermarks_at(&super::super::partitions_of(&topic), isolation)?.require_all()?;
+        from.watermarks_at(&crate::tools::copy::partitions_of(&topic), isolation)?.require_all()?;
     let range = |tp| logs.of(tp).map(|(start, end)| (tp.clone(), start..end));
     let ranges: Ranges = logs.partitions().filter_map(range).collect_map();
     let mut archive = Archive::default();

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Saver;
 use crate::client::{Cluster, ErrorCode, Isolation, TopicInfo, Topics, concurrently};
 use crate::records::time::format_time;
-use crate::tools::copy::backup::format::{SavedConfigs, SavedPartition, SavedTopic, TopicKey};
+use crate::tools::backup::format::{SavedConfigs, SavedPartition, SavedTopic, TopicKey};
 use crate::tools::copy::partitions_of;
 use crate::tools::log_end::wait_until_readable;
 use crate::tools::offsets::Watermarks;

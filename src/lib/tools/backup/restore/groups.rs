@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::claims::Claim;
 use super::{PartitionTarget, Progress, Restore, RestoreSummary};
 use crate::client::{CommittedOffset, concurrently};
-use crate::tools::copy::backup::format::offset;
-use crate::tools::copy::backup::groups::{Offsets, commit_offsets, fetch_offsets, is_selected};
+use crate::tools::backup::format::offset;
+use crate::tools::backup::groups::{Offsets, commit_offsets, fetch_offsets, is_selected};
 use crate::tools::{ToolError, ToolErrorKind};
 
 /// The translated offsets of one group that no earlier run has committed.
