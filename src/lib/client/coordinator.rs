@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Boxed, Client, ClientError, CoordinatorKey, Target, Topics, lock};
+use super::{Boxed, Client, ClientError, CoordinatorKey, Recipient, Topics, lock};
 use crate::protocol::api::Request;
 use crate::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
 use crate::protocol::error::ErrorCode;
@@ -34,7 +34,7 @@ impl Client {
                 key_type,
                 coordinator_keys: vec![name.clone()],
             };
-            let response = self.request(Target::Any, &request).send().await?;
+            let response = self.request(Recipient::Any, &request).send().await?;
 
             let (id, advertised, code, message) = match response.coordinators.into_iter().next() {
                 Some(found) => (
@@ -88,7 +88,8 @@ impl Client {
     ) -> Result<(), ClientError> {
         let client = Client { unreachable_timeout: Duration::ZERO, ..self.clone() };
         let key = CoordinatorKey::group(group);
-        let response = client.request(Target::Coordinator(&key), request).retry(error_code).send();
+        let response =
+            client.request(Recipient::Coordinator(&key), request).retry(error_code).send();
         let Ok(response) = tokio::time::timeout(LEAVE_TIMEOUT, response).await else {
             let message = format!("no response within {} s", LEAVE_TIMEOUT.as_secs());
             return Err(ClientError::broker(

@@ -144,12 +144,12 @@ mod pool;
 mod producer;
 mod properties;
 mod rebootstrap;
+mod recipient;
 mod request;
 mod retry;
 mod route;
 pub(crate) mod sasl;
 pub(crate) mod security;
-mod target;
 mod unresponsive;
 
 pub use crate::protocol::api::ApiKey;
@@ -207,8 +207,8 @@ use crate::types::{BrokerId, LeaderEpoch, TopicName, TopicPartition};
 pub(crate) use connection::Connection;
 use connector::Connector;
 use pool::{ConnectionClass, ConnectionSlot, Endpoint};
+use recipient::{CoordinatorKey, Recipient};
 use request::{Effect, Outcome};
-use target::{CoordinatorKey, Target};
 
 /// A client for one Kafka-compatible cluster. It manages connections, authentication, cached
 /// metadata and retries.

@@ -6,7 +6,7 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{Boxed, Client, ClientError, ErrorCode, Shared, Target, lock};
+use super::{Boxed, Client, ClientError, ErrorCode, Recipient, Shared, lock};
 use crate::protocol::api::k03_metadata::{MetadataRequest, MetadataResponse};
 
 impl Client {
@@ -20,10 +20,10 @@ impl Client {
         request: &'a MetadataRequest,
     ) -> Boxed<'a, MetadataResponse> {
         Box::pin(async move {
-            let mut response = self.request(Target::Any, request).send().await?;
+            let mut response = self.request(Recipient::Any, request).send().await?;
             if response.error_code == ErrorCode::RebootstrapRequired.code() {
                 self.disconnect("a broker has asked the client to bootstrap again");
-                response = self.request(Target::Bootstrap, request).send().await?;
+                response = self.request(Recipient::Bootstrap, request).send().await?;
             }
             ClientError::check(|| "Metadata".to_owned(), response.error_code, None)?;
             if let Some(id) = &response.cluster_id {

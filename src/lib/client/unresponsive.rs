@@ -85,7 +85,7 @@ impl Client {
 mod tests {
     use super::*;
     use crate::client::fake::FakeBroker;
-    use crate::client::{CoordinatorKey, Target};
+    use crate::client::{CoordinatorKey, Recipient};
     use crate::protocol::api::ApiKey;
     use crate::protocol::api::k26_end_txn::EndTxnRequest;
     use crate::protocol::error::ErrorCode;
@@ -99,7 +99,7 @@ mod tests {
         let request = EndTxnRequest::default();
         let id = client.coordinator_of(&key).await.expect("is found");
         let response = client
-            .request(Target::Coordinator(&key), &request)
+            .request(Recipient::Coordinator(&key), &request)
             .retry(|response| response.error_code)
             .send();
         assert!(tokio::time::timeout(2 * CANCELLED_AFTER_MIN, response).await.is_err());

@@ -7,7 +7,7 @@ use super::value::Value;
 
 /// The source of a config value, in order of precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum ConfigLayer {
     /// A topic override.
     Topic,
     /// A group override.
@@ -41,7 +41,7 @@ pub struct Setting {
     /// The value in that key's unit, or `None` if it is sensitive.
     pub value: Option<String>,
     /// The source of the value.
-    pub source: Source,
+    pub source: ConfigLayer,
 }
 
 /// The effective value of a config and its origin, as DescribeConfigs reports them.
@@ -52,7 +52,7 @@ pub struct Entry {
     /// The effective value, or `None` if it is null or sensitive.
     pub value: Option<String>,
     /// The source of the effective value.
-    pub source: Source,
+    pub source: ConfigLayer,
     /// All values of the key and its synonyms, in order of precedence.
     pub synonyms: Vec<Setting>,
 }
@@ -72,16 +72,22 @@ pub struct Layers<'a> {
 impl<'a> Layers<'a> {
     /// Returns the values set for a broker key, in order of precedence. Skips invalid values, which
     /// an older klog may have stored.
-    fn settings(&self, key: &'static Key) -> impl Iterator<Item = (Source, &'a str)> + use<'a> {
+    fn settings(
+        &self,
+        key: &'static Key,
+    ) -> impl Iterator<Item = (ConfigLayer, &'a str)> + use<'a> {
         let layers = [
-            (Source::DynamicBroker, self.node),
-            (Source::DynamicDefault, self.cluster),
-            (Source::Static, self.fixed),
+            (ConfigLayer::DynamicBroker, self.node),
+            (ConfigLayer::DynamicDefault, self.cluster),
+            (ConfigLayer::Static, self.fixed),
         ];
-        let applies = move |source: &Source| match source {
-            Source::DynamicBroker => !OF_ALL_NODES.contains(&key.name),
-            Source::DynamicDefault => key.name != super::cordon::KEY,
-            Source::Topic | Source::Group | Source::Static | Source::Default => true,
+        let applies = move |source: &ConfigLayer| match source {
+            ConfigLayer::DynamicBroker => !OF_ALL_NODES.contains(&key.name),
+            ConfigLayer::DynamicDefault => key.name != super::cordon::KEY,
+            ConfigLayer::Topic
+            | ConfigLayer::Group
+            | ConfigLayer::Static
+            | ConfigLayer::Default => true,
         };
         layers
             .into_iter()
@@ -118,7 +124,7 @@ impl<'a> Layers<'a> {
     /// Returns whether a topic's overrides `own`, or a broker config, set the topic key `name`.
     pub(crate) fn is_set(&self, name: &str, own: &Settings) -> bool {
         key(Scope::Topic, name)
-            .is_some_and(|key| self.own_entry(key, own).source != Source::Default)
+            .is_some_and(|key| self.own_entry(key, own).source != ConfigLayer::Default)
     }
 
     /// Describes a broker key with its source and synonyms.
@@ -129,7 +135,8 @@ impl<'a> Layers<'a> {
 
     /// Describes a topic or group key with its source and synonyms.
     pub fn own_entry(&self, key: &'static Key, own: &Settings) -> Entry {
-        let source = if key.scope == Scope::Topic { Source::Topic } else { Source::Group };
+        let source =
+            if key.scope == Scope::Topic { ConfigLayer::Topic } else { ConfigLayer::Group };
         let set = set(key, own).map(|text| Setting::new(key, text, source));
         // Only the first synonym lists its default. The others, such as the variant in hours,
         // appear only if they are set.
@@ -144,13 +151,13 @@ impl<'a> Layers<'a> {
     fn synonyms(&self, key: &'static Key, with_default: bool) -> Vec<Setting> {
         let set = self.settings(key).map(|(source, text)| Setting::new(key, text, source));
         let default = if with_default { key.default } else { None };
-        let default = default.map(|text| Setting::new(key, text, Source::Default));
+        let default = default.map(|text| Setting::new(key, text, ConfigLayer::Default));
         set.chain(default).collect()
     }
 }
 
 impl Setting {
-    fn new(key: &'static Key, text: &str, source: Source) -> Setting {
+    fn new(key: &'static Key, text: &str, source: ConfigLayer) -> Setting {
         let value = if key.is_sensitive() { None } else { Some(text.to_owned()) };
         Setting { name: key.name, value, source }
     }
@@ -158,7 +165,7 @@ impl Setting {
 
 impl Entry {
     fn new(key: &'static Key, value: Option<Value>, synonyms: Vec<Setting>) -> Entry {
-        let source = synonyms.first().map_or(Source::Default, |setting| setting.source);
+        let source = synonyms.first().map_or(ConfigLayer::Default, |setting| setting.source);
         let value = if key.is_sensitive() { None } else { value.map(|value| value.to_string()) };
         Entry { key, value, source, synonyms }
     }
@@ -168,10 +175,10 @@ impl Entry {
         if self.key.name != name {
             return self;
         }
-        if self.source == Source::Default {
+        if self.source == ConfigLayer::Default {
             self.value = Some(default.to_string());
         }
-        for synonym in self.synonyms.iter_mut().filter(|it| it.source == Source::Default) {
+        for synonym in self.synonyms.iter_mut().filter(|it| it.source == ConfigLayer::Default) {
             synonym.value = Some(default.to_string());
         }
         self
@@ -382,7 +389,7 @@ mod tests {
         let none = Settings::new();
         let layers = Layers { node: &none, cluster: &none, fixed: &fixed };
         let entry = layers.broker_entry(key(Scope::Broker, "ssl.key.password").expect("a key"));
-        assert_eq!((entry.value, entry.source), (None, Source::Static));
+        assert_eq!((entry.value, entry.source), (None, ConfigLayer::Static));
         assert!(entry.synonyms.iter().all(|setting| setting.value.is_none()));
     }
 }

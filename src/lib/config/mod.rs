@@ -25,7 +25,7 @@ pub use broker::{BrokerConfig, GroupConsumerConfig};
 #[cfg(test)]
 pub use keys::KEYS;
 pub use keys::{Key, Scope, key, keys};
-pub use layers::{Entry, Layers, OF_ALL_NODES, Source};
+pub use layers::{ConfigLayer, Entry, Layers, OF_ALL_NODES};
 pub use topic::{Compression, TimestampType, TopicConfig};
 pub use units::{in_config_unit, parse_size};
 pub use value::{Kind, Rule, Value};

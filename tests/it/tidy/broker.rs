@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::imports::{absolute_paths, code_of, cycles};
-use super::{Source, assert_none, row_of, sources};
+use super::{SourceFile, assert_none, row_of, sources};
 
 /// Bottom first. A layer may use only those before it.
 const LAYERS: [&str; 11] = [
@@ -22,12 +22,12 @@ const LAYERS: [&str; 11] = [
 ];
 
 /// The files of the running node, without the modules that have their own row in `MAY_IMPORT`.
-fn layered_sources() -> Vec<Source> {
+fn layered_sources() -> Vec<SourceFile> {
     sources("src/lib/broker").into_iter().filter(|source| source.module == "broker").collect()
 }
 
 /// The module path of a file, relative to `broker`.
-fn module_of(source: &Source) -> Vec<&str> {
+fn module_of(source: &SourceFile) -> Vec<&str> {
     source
         .path
         .trim_start_matches("src/lib/broker/")

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use regex::Regex;
 
 use super::imports::{absolute_paths, code_of, cycles};
-use super::{Source, assert_none, sources};
+use super::{SourceFile, assert_none, sources};
 
 /// In these modules of the binary, even a parent and its child form no cycle.
 const ACYCLIC: [&str; 4] = ["cmd::serve", "cmd::consume", "session", "containers"];
@@ -202,7 +202,7 @@ fn components(edges: &BTreeSet<(String, String)>) -> BTreeSet<BTreeSet<&str>> {
     components
 }
 
-fn module_of(source: &Source) -> String {
+fn module_of(source: &SourceFile) -> String {
     let path = source.path.trim_start_matches("src/bin/klog/").trim_start_matches("src/lib/");
     path.trim_end_matches(".rs").trim_end_matches("/mod").replace('/', "::")
 }

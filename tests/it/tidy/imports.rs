@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
-use super::{Source, split_group};
+use super::{SourceFile, split_group};
 
 static PATH_START: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(r"(?:^|[^\w:])((?:crate|super|self)::)").unwrap());
@@ -46,7 +46,7 @@ pub fn cycles(mut edges: BTreeSet<(String, String)>) -> Vec<String> {
     }
 }
 
-pub fn code_of(source: &Source) -> String {
+pub fn code_of(source: &SourceFile) -> String {
     source.code.iter().map(|(_, line)| line.trim()).collect::<Vec<_>>().join(" ")
 }
 

@@ -301,7 +301,7 @@ const SYSTEM_SPECIFIC: &[&str] = &[
 const LINES_MAX: usize = 1000;
 
 /// A Rust source file.
-struct Source {
+struct SourceFile {
     /// The path relative to the package root.
     path: String,
     /// Its row in [`MAY_IMPORT`]. Empty for the crate's root, `internal` and files outside the
@@ -313,8 +313,8 @@ struct Source {
     code: Vec<(usize, String)>,
 }
 
-impl Source {
-    fn read(root: &Path, file: &Path) -> Source {
+impl SourceFile {
+    fn read(root: &Path, file: &Path) -> SourceFile {
         let path = file.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
         let text = fs::read_to_string(file).unwrap();
         let module = match path.strip_prefix("src/lib/") {
@@ -332,7 +332,7 @@ impl Source {
         let body = if tests_alone { "" } else { &text[..end] };
         let code =
             blank(body).lines().enumerate().map(|(at, line)| (at + 1, line.to_owned())).collect();
-        Source { path, module, text, code }
+        SourceFile { path, module, text, code }
     }
 
     fn ban(&self, pattern: &str, why: &str, bad: &mut Vec<String>) {
@@ -398,10 +398,10 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-fn sources(dir: &str) -> Vec<Source> {
+fn sources(dir: &str) -> Vec<SourceFile> {
     let mut files = Vec::new();
     rust_files(&root().join(dir), &mut files);
-    files.iter().map(|file| Source::read(root(), file)).collect()
+    files.iter().map(|file| SourceFile::read(root(), file)).collect()
 }
 
 /// Returns every module name that follows `prefix`, also inside `use crate::{a, b::c}`.
@@ -454,7 +454,7 @@ fn split_group(group: &str) -> Vec<&str> {
 }
 
 /// Returns whether a `super::` path reaches the crate root, which would bypass the layering table.
-fn climbs_out(source: &Source) -> bool {
+fn climbs_out(source: &SourceFile) -> bool {
     let inside = source.path.trim_start_matches("src/lib/");
     let depth = inside.split('/').count() - usize::from(inside.ends_with("/mod.rs"));
     source.code.iter().any(|(_, line)| line.contains(&"super::".repeat(depth)))
@@ -680,7 +680,7 @@ fn tidy_helpers_parse_source_correctly() {
     let text = "use klog::internal::broker::{Node, log::Log}; use crate::args; klog::types::A";
     assert_eq!(rows_named(text, "klog::"), ["broker", "broker::log", "types"]);
     assert_eq!(blank("a(\"b > \\\" c\") // d"), "a(\"        \") \n");
-    let source = |path: &str, text: &str| Source {
+    let source = |path: &str, text: &str| SourceFile {
         path: path.to_owned(),
         module: String::new(),
         text: String::new(),

@@ -21,7 +21,7 @@ pub const URL_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_URL";
 const USER_INFO_VARIABLE: &str = "KLOG_SCHEMA_REGISTRY_USER_INFO";
 
 /// The registry properties of the command line, a file, the environment or a profile.
-struct Source {
+struct RegistryProperties {
     kind: SourceKind,
     name: String,
     properties: Vec<(String, String)>,
@@ -40,17 +40,17 @@ enum SourceKind {
     },
 }
 
-impl Source {
+impl RegistryProperties {
     fn new(
         kind: SourceKind,
         name: impl Into<String>,
         properties: impl IntoIterator<Item = (String, String)>,
-    ) -> Source {
+    ) -> RegistryProperties {
         let mut properties = Vec::from_iter(properties);
         let proxy =
             properties.iter().rfind(|(key, _)| key == Property::PROXY).map(|(_, url)| url.clone());
         properties.retain(|(key, value)| is_property(key) && !value.is_empty());
-        Source { kind, name: name.into(), properties, proxy, is_read_only: false }
+        RegistryProperties { kind, name: name.into(), properties, proxy, is_read_only: false }
     }
 
     fn url(&self) -> Option<&str> {
@@ -91,12 +91,12 @@ struct Selection<'a> {
     /// the registry.
     withholds_profile: bool,
     /// The sources that apply to the registry, in rising precedence.
-    applicable: Vec<&'a Source>,
+    applicable: Vec<&'a RegistryProperties>,
 }
 
 impl Selection<'_> {
     /// Returns the source whose token endpoint is used.
-    fn issuer_source(&self) -> Option<&Source> {
+    fn issuer_source(&self) -> Option<&RegistryProperties> {
         self.applicable.iter().rev().find(|source| source.issuer().is_some()).copied()
     }
 
@@ -105,7 +105,7 @@ impl Selection<'_> {
     }
 
     /// Returns whether the client credentials of `source` were saved for another token endpoint.
-    fn has_other_issuer(&self, source: &Source) -> bool {
+    fn has_other_issuer(&self, source: &RegistryProperties) -> bool {
         match source.issuer() {
             Some(own) => Some(own) != self.issuer(),
             None => {
@@ -197,7 +197,7 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
 
     let with_url = sources.iter().find_map(|source| Some((source.url()?, source)));
     let (mut config, origin) = match with_url {
-        Some((url, Source { name, .. })) => {
+        Some((url, RegistryProperties { name, .. })) => {
             (RegistryConfig::new(url).with_context(|| name.clone())?, name.as_str())
         }
         None => {
@@ -218,7 +218,7 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         trust_local_cluster(&quiet, &mut config)?;
     }
 
-    let applicable: Vec<&Source> =
+    let applicable: Vec<&RegistryProperties> =
         sources.iter().rev().filter(|source| source.applies_to(&config)).collect();
     let is_in_profile =
         applicable.iter().any(|source| source.is_profile() && source.url().is_some());
@@ -253,7 +253,9 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
             ctx.out,
         );
     }
-    if let Some((_, Source { kind: SourceKind::Profile { current: Some(name) }, .. })) = with_url {
+    if let Some((_, RegistryProperties { kind: SourceKind::Profile { current: Some(name) }, .. })) =
+        with_url
+    {
         announce_current_profile(name, ctx.out);
     }
     ctx.out.debug(format!("schema registry {} ({origin})", config.url()));
@@ -301,7 +303,7 @@ fn sources(
     ctx: &Context,
     file: &ClientFile,
     flag_url: Option<&str>,
-) -> anyhow::Result<Vec<Source>> {
+) -> anyhow::Result<Vec<RegistryProperties>> {
     let mut explicit = Vec::new();
     for property in &ctx.connection.property {
         let (key, value) = to_kafka_property(
@@ -324,9 +326,13 @@ fn sources(
         .filter_map(|&(key, name)| Some((key.to_owned(), std::env::var(name).ok()?)));
     let profiles = Profiles::read()?;
     let mut sources = vec![
-        Source::new(SourceKind::CommandLine, "the command line", explicit.into_iter().chain(flag)),
-        Source::new(SourceKind::File, &file.path, file.properties.clone()),
-        Source::new(SourceKind::Environment, "the environment", variables),
+        RegistryProperties::new(
+            SourceKind::CommandLine,
+            "the command line",
+            explicit.into_iter().chain(flag),
+        ),
+        RegistryProperties::new(SourceKind::File, &file.path, file.properties.clone()),
+        RegistryProperties::new(SourceKind::Environment, "the environment", variables),
     ];
 
     let selected = profiles.select(ctx.connection.profile.as_deref())?;
@@ -336,12 +342,12 @@ fn sources(
     let chosen = config::choose_with_environment(given, selected)?;
     if let (Some(selected), Some((_, Some(profile)))) = (selected, chosen) {
         let current = (!selected.explicit).then(|| selected.name.to_owned());
-        let source = Source::new(
+        let source = RegistryProperties::new(
             SourceKind::Profile { current },
             format!("the profile '{}'", selected.name),
             profile.properties.clone(),
         );
-        let source = Source { is_read_only: profile.read_only, ..source };
+        let source = RegistryProperties { is_read_only: profile.read_only, ..source };
         // An explicit --profile takes precedence over the environment.
         sources.insert(sources.len() - usize::from(selected.explicit), source);
     }

@@ -1,7 +1,7 @@
 //! One row for each API that clients call: the names in its request, and the fields of its response
 //! in which Kafka reports an error.
 
-use super::walk::{Layout, Target, Walk};
+use super::walk::{Layout, RequestPart, Walk};
 use crate::protocol::api::{self, ApiKey, Request};
 use crate::protocol::error::ErrorCode;
 use crate::types::Uuid;
@@ -42,7 +42,7 @@ macro_rules! entries {
         |$entry:pat_param| $enter:expr $(, $field:ident: $value:expr)*
     ) => {
         $entries.retain(|$entry| {
-            $walk.scope = Target::default();
+            $walk.scope = RequestPart::default();
             $enter;
             let Some(code) = $walk.visit(None) else { return true };
             let result = add(&mut $results);

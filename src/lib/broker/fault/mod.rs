@@ -8,7 +8,7 @@ mod walk;
 
 pub use layouts::layout_of;
 pub use spec::{Action, FaultSpec, Filter, RequestFault};
-pub use walk::{InjectedErrors, Layout, NodeView, Target, Walk};
+pub use walk::{InjectedErrors, Layout, NodeView, RequestPart, Walk};
 
 /// The marker variable of a local cluster's node. It holds the cluster's directory, so that nodes
 /// can be found without the state file.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::layouts::{GROUP, LAYOUTS, PARTITION, TOPIC, TXN, layout_of};
-use super::{LAUNCHER_CLIENT_ID, Target};
+use super::{LAUNCHER_CLIENT_ID, RequestPart};
 use crate::protocol::api::ApiKey;
 use crate::protocol::error::ErrorCode;
 use crate::types::TopicName;
@@ -246,7 +246,7 @@ impl Filter {
     }
 
     /// Checks the remaining fields.
-    pub(crate) fn matches(&self, target: &Target) -> bool {
+    pub(crate) fn matches(&self, target: &RequestPart) -> bool {
         allows_number(self.partition, target.partition)
             && allows(&self.topic, target.topic.as_deref())
             && allows(&self.group, target.group.as_deref())

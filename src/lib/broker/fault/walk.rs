@@ -21,7 +21,7 @@ pub struct Layout {
 /// The smallest part of a request that can fail: a partition, a topic, a group, a transactional id
 /// or the whole request.
 #[derive(Clone, Default)]
-pub struct Target {
+pub struct RequestPart {
     pub partition: Option<i32>,
     /// The topic's name, or its id as text if that is unknown.
     pub topic: Option<Arc<str>>,
@@ -31,7 +31,7 @@ pub struct Target {
     pub txn_id: Option<Arc<str>>,
 }
 
-impl Target {
+impl RequestPart {
     fn is_topic(&self, name: Option<&str>, id: Uuid) -> bool {
         self.topic_id == id && (id != Uuid::ZERO || self.topic.as_deref() == name)
     }
@@ -39,7 +39,7 @@ impl Target {
 
 /// The failing targets of one request.
 #[derive(Clone, Default)]
-pub struct InjectedErrors(pub Vec<(Target, ErrorCode)>);
+pub struct InjectedErrors(pub Vec<(RequestPart, ErrorCode)>);
 
 impl InjectedErrors {
     /// Returns the error of a partition. The topic's name and id must be as in the request, which
@@ -97,9 +97,9 @@ pub struct Walk<'a> {
     errors: &'a InjectedErrors,
     throttle_ms: i32,
     /// The names that enclose the current position in the request.
-    pub scope: Target,
+    pub scope: RequestPart,
     /// The targets for which the response has an error field.
-    pub targets: Vec<Target>,
+    pub targets: Vec<RequestPart>,
     /// Whether an error was added to the response.
     pub has_failed: bool,
     /// Whether part of the request remains for the handler.
@@ -127,7 +127,7 @@ impl<'a> Walk<'a> {
             handled: None,
             errors,
             throttle_ms,
-            scope: Target::default(),
+            scope: RequestPart::default(),
             targets: Vec::new(),
             has_failed: false,
             has_rest: false,
@@ -195,8 +195,8 @@ impl<'a> Walk<'a> {
 
     /// Visits a target. Returns its error code, which the caller must add to the response.
     pub(super) fn visit(&mut self, partition: Option<i32>) -> Option<i16> {
-        let here = Target { partition, ..self.scope.clone() };
-        let is_here = |target: &Target| {
+        let here = RequestPart { partition, ..self.scope.clone() };
+        let is_here = |target: &RequestPart| {
             target.partition == partition
                 && target.is_topic(here.topic.as_deref(), here.topic_id)
                 && (&target.group, &target.txn_id) == (&here.group, &here.txn_id)
@@ -211,7 +211,7 @@ impl<'a> Walk<'a> {
 
     /// Visits a partition whose error the handler looks up with [`InjectedErrors::of_partition`].
     pub(super) fn leave_to_handler(&mut self, partition: i32) {
-        self.targets.push(Target { partition: Some(partition), ..self.scope.clone() });
+        self.targets.push(RequestPart { partition: Some(partition), ..self.scope.clone() });
         self.has_rest = true;
     }
 

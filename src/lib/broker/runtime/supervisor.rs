@@ -95,8 +95,8 @@ impl Supervisor {
         &self,
         name: &'static str,
         task: impl Future<Output = T> + Send + 'static,
-    ) -> Job<T> {
-        Job(host::spawn(self.clone().critical(name, Box::pin(task))))
+    ) -> BackgroundJob<T> {
+        BackgroundJob(host::spawn(self.clone().critical(name, Box::pin(task))))
     }
 
     /// Starts critical work on a blocking thread.
@@ -104,24 +104,24 @@ impl Supervisor {
         &self,
         name: &'static str,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Job<T> {
+    ) -> BackgroundJob<T> {
         let supervisor = self.clone();
-        Job::blocking(Box::new(move || supervisor.run(name, work)))
+        BackgroundJob::blocking(Box::new(move || supervisor.run(name, work)))
     }
 }
 
 /// Work that runs whether or not it is awaited. Resolves to `None` if it panicked, which has been
 /// reported by then, or if the runtime is shutting down.
-pub struct Job<T>(JoinHandle<Option<T>>);
+pub struct BackgroundJob<T>(JoinHandle<Option<T>>);
 
-impl<T: Send + 'static> Job<T> {
+impl<T: Send + 'static> BackgroundJob<T> {
     /// Takes a trait object, because tokio's task code is compiled again for each closure type.
-    fn blocking(work: Box<dyn FnOnce() -> Option<T> + Send>) -> Job<T> {
-        Job(host::spawn_blocking(work))
+    fn blocking(work: Box<dyn FnOnce() -> Option<T> + Send>) -> BackgroundJob<T> {
+        BackgroundJob(host::spawn_blocking(work))
     }
 }
 
-impl<T> Future for Job<T> {
+impl<T> Future for BackgroundJob<T> {
     type Output = Option<T>;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Option<T>> {
@@ -142,8 +142,8 @@ pub fn spawn_isolated(name: &'static str, task: impl Future<Output = ()> + Send 
 pub fn spawn_blocking_isolated<T: Send + 'static>(
     name: &'static str,
     work: impl FnOnce() -> T + Send + 'static,
-) -> Job<T> {
-    Job::blocking(Box::new(move || {
+) -> BackgroundJob<T> {
+    BackgroundJob::blocking(Box::new(move || {
         let result = catch_unwind(AssertUnwindSafe(work));
         if let Err(panic) = &result {
             log_panic(name, panic);

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::runtime::pool::BlockingPool;
-use crate::broker::runtime::supervisor::{Job, Supervisor};
+use crate::broker::runtime::supervisor::{BackgroundJob, Supervisor};
 use crate::host::Instant;
 use crate::types::limits::FLUSHES_AT_ONCE_MAX;
 use crate::types::{Offset, WallMs};
@@ -45,7 +45,7 @@ impl RunningFlushes {
 }
 
 /// A handle to a flush. The flush continues if the handle is dropped.
-pub struct FlushHandle(Job<bool>);
+pub struct FlushHandle(BackgroundJob<bool>);
 
 impl Flushes {
     /// Creates a queue with its own threads.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
-use crate::client::{AuthFailure, Client, Effect, LoginMechanism, Target};
+use crate::client::{AuthFailure, Client, Effect, LoginMechanism, Recipient};
 use crate::host;
 use crate::protocol::api::k48_describe_client_quotas::{
     DescribeClientQuotasRequest, RequestComponent,
@@ -55,7 +55,7 @@ impl Admin {
         // it has to reject the request.
         let request = DescribeUserScramCredentialsRequest { users: Some(named) };
         let attempt = async || {
-            let response = self.client.request(Target::Any, &request).send().await?;
+            let response = self.client.request(Recipient::Any, &request).send().await?;
             ClientError::check(
                 || "DescribeUserScramCredentials".to_owned(),
                 response.error_code,
@@ -121,7 +121,7 @@ impl Admin {
             }
         }
 
-        let request = self.client.request(Target::Controller, &request).effect(Effect::Write);
+        let request = self.client.request(Recipient::Controller, &request).effect(Effect::Write);
         let response = request
             .retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code)))
             .send()
@@ -172,7 +172,7 @@ impl Admin {
             strict: false,
         };
         let attempt = async || {
-            let response = self.client.request(Target::Any, &request).send().await?;
+            let response = self.client.request(Recipient::Any, &request).send().await?;
             ClientError::check(
                 || "DescribeClientQuotas".to_owned(),
                 response.error_code,
@@ -216,8 +216,10 @@ impl Admin {
             vec![RequestEntry { entity: entity.collect(), ops: limits.iter().map(op).collect() }];
         let request = AlterClientQuotasRequest { entries, validate_only };
 
-        let request =
-            self.client.request(Target::Controller, &request).effect(write_unless(validate_only));
+        let request = self
+            .client
+            .request(Recipient::Controller, &request)
+            .effect(write_unless(validate_only));
         let response = request
             .retry(|r| not_controller_in(r.entries.iter().map(|entry| entry.error_code)))
             .send()

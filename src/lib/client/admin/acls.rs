@@ -2,7 +2,7 @@
 
 use super::batch::{Change, Results};
 use super::{Admin, ClientError, ItemResults, not_controller_in};
-use crate::client::Target;
+use crate::client::Recipient;
 use crate::protocol::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
 use crate::protocol::api::k30_create_acls::{
     CreateAclsRequest, CreateAclsResponse, RequestCreation,
@@ -32,7 +32,7 @@ impl Admin {
             ..DescribeAclsRequest::default()
         };
         let attempt = async || {
-            let response = self.client.request(Target::Any, &request).send().await?;
+            let response = self.client.request(Recipient::Any, &request).send().await?;
             ClientError::check(
                 || "ACLs".to_owned(),
                 response.error_code,

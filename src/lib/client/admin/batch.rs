@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::{Admin, ClientError, write_unless};
-use crate::client::{ConnectionClass, Outcome, Target};
+use crate::client::{ConnectionClass, Outcome, Recipient};
 use crate::protocol::api::Request;
 use crate::protocol::error::ErrorCode;
 
@@ -96,7 +96,7 @@ impl Admin {
             let batch: Vec<&C> = indexes.iter().map(|index| &changes[*index]).collect();
             let request = C::request(&batch, self.timeout_ms(), validate_only);
             let sent = client
-                .request(Target::Controller, &request)
+                .request(Recipient::Controller, &request)
                 .class(C::CLASS)
                 .effect(write_unless(validate_only))
                 .retry(C::error_code)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::{Admin, ClientError, parse_partition};
-use crate::client::{ApiRanges, BrokerInfo, Cluster, ConnectionClass, Target, Topics};
+use crate::client::{ApiRanges, BrokerInfo, Cluster, ConnectionClass, Recipient, Topics};
 use crate::host::JoinSet;
 use crate::protocol::api::ApiKey;
 use crate::protocol::api::k35_describe_log_dirs::DescribeLogDirsRequest;
@@ -66,7 +66,7 @@ impl Admin {
         &self,
         request: &DescribeClusterRequest,
     ) -> Result<ClusterInfo, ClientError> {
-        let result = self.client.request(Target::Any, request).send().await;
+        let result = self.client.request(Recipient::Any, request).send().await;
         let checked = result.and_then(|response| {
             let message = response.error_message.clone();
             ClientError::check(|| "DescribeCluster".to_owned(), response.error_code, message)?;
@@ -102,7 +102,7 @@ impl Admin {
             return Ok(None);
         }
         let request = DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
-        let call = self.client.request(Target::Broker(broker), &request);
+        let call = self.client.request(Recipient::Broker(broker), &request);
         let response = call.total_timeout(self.timeout).send().await?;
         let what = || "DescribeCluster".to_owned();
         ClientError::check(what, response.error_code, response.error_message)?;
@@ -140,7 +140,7 @@ impl Admin {
             let request = DescribeLogDirsRequest::default();
             let timeout = self.timeout;
             requests.spawn(async move {
-                let call = client.request(Target::Broker(id), &request).total_timeout(timeout);
+                let call = client.request(Recipient::Broker(id), &request).total_timeout(timeout);
                 let response = call.send().await;
                 (id, response)
             });
@@ -183,7 +183,7 @@ impl Admin {
         let check = |id| async move {
             let response = self
                 .client
-                .request(Target::Broker(id), request)
+                .request(Recipient::Broker(id), request)
                 .total_timeout(CORDON_TIMEOUT)
                 .send()
                 .await

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::batch::{Change, Results};
 use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
-use crate::client::{Target, try_concurrently};
+use crate::client::{Recipient, try_concurrently};
 use crate::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, RequestResource, ResponseConfig, ResponseResult,
 };
@@ -204,7 +204,7 @@ impl Admin {
 
         // The response has no top-level error code, so only network errors are retried.
         let owner = resources.first().and_then(ConfigResource::owner);
-        let target = owner.map_or(Target::Any, Target::Broker);
+        let target = owner.map_or(Recipient::Any, Recipient::Broker);
         let result = self.client.request(target, &request).retry(|_| 0).send().await;
         match result {
             Ok(response) => Ok(described(resources, response.results)),
@@ -256,7 +256,7 @@ impl Admin {
             return self.send_changes(&[change], validate_only).await?.remove(0).result;
         };
         let request = ResourceChanges::request(&[&change], self.timeout_ms(), validate_only);
-        let request = self.client.request(Target::Broker(broker), &request).retry(|_| 0);
+        let request = self.client.request(Recipient::Broker(broker), &request).retry(|_| 0);
         let response = request.effect(write_unless(validate_only)).send().await?;
         ResourceChanges::results(&[&change], response).remove(0)
     }
@@ -285,7 +285,7 @@ impl Admin {
     pub async fn groups_with_configs(&self) -> Result<Vec<String>, ClientError> {
         let request =
             ListConfigResourcesRequest { resource_types: vec![ConfigKind::Group.to_wire()] };
-        let request = self.client.request(Target::Any, &request);
+        let request = self.client.request(Recipient::Any, &request);
         let response = request.retry(|response| response.error_code).send().await?;
         ClientError::check(|| "group configs".to_owned(), response.error_code, None)?;
         Ok(response.config_resources.into_iter().map(|group| group.resource_name).collect())

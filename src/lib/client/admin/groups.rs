@@ -9,8 +9,8 @@ use super::{
     indexes_by_topic, parse_partition,
 };
 use crate::client::internal_topics::GROUPS_TOPIC;
-use crate::client::target::is_coordinator_error;
-use crate::client::{Client, CoordinatorKey, Effect, Outcome, Target, concurrently};
+use crate::client::recipient::is_coordinator_error;
+use crate::client::{Client, CoordinatorKey, Effect, Outcome, Recipient, concurrently};
 use crate::protocol::api::k08_offset_commit::{
     OffsetCommitRequest, OffsetCommitResponse, RequestPartition as CommitPartition,
     RequestTopic as CommitTopic,
@@ -229,7 +229,7 @@ impl Client {
             r.groups.first().map_or(r.error_code, |group| group.error_code)
         };
         let response = self
-            .request(Target::Coordinator(&CoordinatorKey::group(group)), &request)
+            .request(Recipient::Coordinator(&CoordinatorKey::group(group)), &request)
             .retry(code)
             .send()
             .await?;
@@ -284,7 +284,7 @@ impl Admin {
         let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
-            .request(Target::Coordinator(&key), &request)
+            .request(Recipient::Coordinator(&key), &request)
             .max_version(version_max)
             .retry(commit_coordinator_error)
             .retry_if(&precondition)
@@ -338,7 +338,7 @@ impl Admin {
         };
         let key = CoordinatorKey::group(group);
         let result =
-            self.client.request(Target::Coordinator(&key), &request).retry(code).send().await;
+            self.client.request(Recipient::Coordinator(&key), &request).retry(code).send().await;
         let response = match result {
             Err(error) if error.is_unsupported() => {
                 return self.describe_without_members(group).await.ok_or(error);
@@ -394,7 +394,7 @@ impl Admin {
         let code = |r: &ConsumerGroupDescribeResponse| r.groups.first().map_or(0, |g| g.error_code);
         let key = CoordinatorKey::group(group);
         let result =
-            self.client.request(Target::Coordinator(&key), &request).retry(code).send().await;
+            self.client.request(Recipient::Coordinator(&key), &request).retry(code).send().await;
         let response = match result {
             Ok(response) => response,
             Err(ClientError::Unsupported { .. }) => return Ok(None),
@@ -439,7 +439,7 @@ impl Admin {
         let coordinator = self.client.coordinator(group).await.ok()?;
         let response = self
             .client
-            .request(Target::Broker(coordinator), &ListGroupsRequest::default())
+            .request(Recipient::Broker(coordinator), &ListGroupsRequest::default())
             .send()
             .await;
         let response = response.ok().filter(|response| response.error_code == 0)?;
@@ -472,7 +472,7 @@ impl Admin {
     async fn describe_other_group(&self, group: &str, coordinator: BrokerId) -> Option<GroupInfo> {
         let listed = self
             .client
-            .request(Target::Broker(coordinator), &ListGroupsRequest::default())
+            .request(Recipient::Broker(coordinator), &ListGroupsRequest::default())
             .send()
             .await
             .ok()?;
@@ -559,7 +559,7 @@ impl Admin {
                 NoNewerCommit { admin: self, group, change: OffsetsChange::DeleteAll };
             let Outcome { result, in_doubt } = self
                 .client
-                .request(Target::Coordinator(&key), &request)
+                .request(Recipient::Coordinator(&key), &request)
                 .retry(code)
                 .retry_if(&precondition)
                 .effect(Effect::Write)
@@ -597,7 +597,7 @@ impl Admin {
         let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
-            .request(Target::Coordinator(&key), &request)
+            .request(Recipient::Coordinator(&key), &request)
             .retry(|r| r.error_code)
             .retry_if(&precondition)
             .effect(Effect::Write)
@@ -652,7 +652,7 @@ impl Admin {
             };
             let Outcome { result, in_doubt } = self
                 .client
-                .request(Target::Coordinator(&key), &request)
+                .request(Recipient::Coordinator(&key), &request)
                 .retry(code)
                 .effect(Effect::Write)
                 .send_tracked()

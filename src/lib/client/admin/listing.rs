@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::super::{ClientError, PartitionInfo, Target, Topics, concurrently};
+use super::super::{ClientError, PartitionInfo, Recipient, Topics, concurrently};
 use super::Admin;
 use crate::host::Instant;
 use crate::protocol::api::Request;
@@ -108,7 +108,7 @@ impl Admin {
             let left = deadline.saturating_duration_since(Instant::now());
             let result = self
                 .client
-                .request(Target::Broker(broker), request)
+                .request(Recipient::Broker(broker), request)
                 .total_timeout(left)
                 .send()
                 .await;

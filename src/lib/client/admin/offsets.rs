@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Admin, ClientError, ItemResults, by_topic, indexes_by_topic, parse_partition};
-use crate::client::{ConnectionClass, Effect, Isolation, Target};
+use crate::client::{ConnectionClass, Effect, Isolation, Recipient};
 use crate::protocol::api::ApiKey;
 use crate::protocol::api::k02_list_offsets::{
     ListOffsetsRequest, ListOffsetsResponse, RequestPartition as ListPartition,
@@ -117,7 +117,7 @@ impl Admin {
                 .topics
                 .push(ListTopic { name, partitions: indexes.into_iter().map(latest).collect() });
         }
-        let call = self.client.request(Target::Broker(broker), &request);
+        let call = self.client.request(Recipient::Broker(broker), &request);
         let response = call.total_timeout(self.timeout).send().await?;
 
         let mut ends = BTreeMap::new();

@@ -1,7 +1,7 @@
 //! Queries the operations that the ACLs allow this client's principal (KIP-430).
 
 use super::{Admin, ClientError};
-use crate::client::Target;
+use crate::client::Recipient;
 use crate::protocol::api::k03_metadata::{MetadataRequest, RequestTopic};
 use crate::protocol::api::k60_describe_cluster::DescribeClusterRequest;
 use crate::security::{AclOperation, ResourceKind};
@@ -46,7 +46,7 @@ impl Admin {
             include_cluster_authorized_operations: true,
             ..DescribeClusterRequest::default()
         };
-        let response = self.client.request(Target::Any, &request).send().await?;
+        let response = self.client.request(Recipient::Any, &request).send().await?;
         ClientError::check(
             || "DescribeCluster".to_owned(),
             response.error_code,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Admin, ClientError, ItemResults, accept_repeat, indexes_by_topic, parse_partition};
 use crate::client::connection::api_versions_request;
-use crate::client::{ConnectionClass, Effect, Outcome, Target, Topics};
+use crate::client::{ConnectionClass, Effect, Outcome, Recipient, Topics};
 use crate::protocol::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
 use crate::protocol::api::k55_describe_quorum::{
     DescribeQuorumRequest, RequestPartition, RequestTopic, ResponseCurrentVoter, ResponseObserver,
@@ -117,7 +117,7 @@ impl Admin {
         let what = || "DescribeQuorum".to_owned();
         let response = self
             .client
-            .request(Target::Any, &DescribeQuorumRequest { topics: vec![topic] })
+            .request(Recipient::Any, &DescribeQuorumRequest { topics: vec![topic] })
             .hedged()
             .send()
             .await?;
@@ -167,14 +167,14 @@ impl Admin {
     #[doc(hidden)]
     pub async fn probe(&self, broker: BrokerId) -> Result<(), ClientError> {
         let request = api_versions_request();
-        let call = self.client.request(Target::Broker(broker), &request);
+        let call = self.client.request(Recipient::Broker(broker), &request);
         call.class(ConnectionClass::Probe).send().await.map(drop)
     }
 
     /// Returns the features that a broker supports, and their finalized levels in the cluster.
     pub async fn features(&self, broker: BrokerId) -> Result<Vec<Feature>, ClientError> {
         let response =
-            self.client.request(Target::Broker(broker), &api_versions_request()).send().await?;
+            self.client.request(Recipient::Broker(broker), &api_versions_request()).send().await?;
         ClientError::check(|| "ApiVersions".to_owned(), response.error_code, None)?;
         let mut features: BTreeMap<String, Feature> = BTreeMap::new();
         let empty =
@@ -210,7 +210,7 @@ impl Admin {
         };
         let response = self
             .client
-            .request(Target::Controller, &request)
+            .request(Recipient::Controller, &request)
             .retry(|r| r.error_code)
             .effect(Effect::Write)
             .send()
@@ -248,7 +248,7 @@ impl Admin {
         };
         let Outcome { result, in_doubt } = self
             .client
-            .request(Target::Controller, &request)
+            .request(Recipient::Controller, &request)
             .retry(|r| r.error_code)
             .effect(Effect::Write)
             .send_tracked()
@@ -271,7 +271,7 @@ impl Admin {
             RemoveRaftVoterRequest { voter_id: node.get(), ..RemoveRaftVoterRequest::default() };
         let Outcome { result, in_doubt } = self
             .client
-            .request(Target::Controller, &request)
+            .request(Recipient::Controller, &request)
             .retry(|r| r.error_code)
             .effect(Effect::Write)
             .send_tracked()
@@ -290,7 +290,7 @@ impl Admin {
         let request = UnregisterBrokerRequest { broker_id: broker.get() };
         let response = self
             .client
-            .request(Target::Controller, &request)
+            .request(Recipient::Controller, &request)
             .retry(|r| r.error_code)
             .effect(Effect::Write)
             .send()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::batch::{Change, Results};
 use super::{Admin, ClientError, ItemResults, by_topic, indexes_by_topic};
-use crate::client::{Cluster, Target, Topics};
+use crate::client::{Cluster, Recipient, Topics};
 use crate::protocol::api::k45_alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
     RequestPartition as MovePartition, RequestTopic as MoveTopic,
@@ -97,7 +97,7 @@ impl Admin {
         let request = ListPartitionReassignmentsRequest { timeout_ms: self.timeout_ms(), topics };
         let response = self
             .client
-            .request(Target::Controller, &request)
+            .request(Recipient::Controller, &request)
             .retry(|r| r.error_code)
             .send()
             .await?;

@@ -7,7 +7,7 @@ use super::recheck::{NoNewerCommit, OffsetsChange};
 use super::{
     Admin, ClientError, GroupInfo, GroupKind, GroupMember, ItemResults, by_topic, parse_partition,
 };
-use crate::client::{CoordinatorKey, Effect, Target};
+use crate::client::{CoordinatorKey, Effect, Recipient};
 use crate::protocol::api::k77_share_group_describe::{
     ResponseMember, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
@@ -48,7 +48,7 @@ impl Admin {
         // The coordinator queries other brokers for each partition, so a failover can also fail
         // single partitions.
         let attempt = || async {
-            let request = self.client.request(Target::Coordinator(&key), &request);
+            let request = self.client.request(Recipient::Coordinator(&key), &request);
             let response =
                 request.retry(|r| r.groups.first().map_or(0, |g| g.error_code)).send().await?;
             share_offsets(response)
@@ -80,7 +80,7 @@ impl Admin {
         let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
-            .request(Target::Coordinator(&key), &request)
+            .request(Recipient::Coordinator(&key), &request)
             .retry(|r| r.error_code)
             .retry_if(&precondition)
             .effect(Effect::Write)
@@ -123,7 +123,7 @@ impl Admin {
         let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
-            .request(Target::Coordinator(&key), &request)
+            .request(Recipient::Coordinator(&key), &request)
             .retry(|r| r.error_code)
             .retry_if(&precondition)
             .effect(Effect::Write)
@@ -154,7 +154,7 @@ impl Admin {
         let code = |r: &ShareGroupDescribeResponse| r.groups.first().map_or(0, |g| g.error_code);
         let key = CoordinatorKey::group(group);
         let result =
-            self.client.request(Target::Coordinator(&key), &request).retry(code).send().await;
+            self.client.request(Recipient::Coordinator(&key), &request).retry(code).send().await;
         let response = match result {
             Err(ClientError::Unsupported { .. }) => return Ok(None),
             result => result?,

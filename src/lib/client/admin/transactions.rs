@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{Admin, BrokerErrors, ClientError, ItemResults, indexes_by_topic, parse_partition};
 use crate::client::error::is_retriable;
 use crate::client::internal_topics::TRANSACTIONS_TOPIC;
-use crate::client::{CoordinatorKey, Effect, Target};
+use crate::client::{CoordinatorKey, Effect, Recipient};
 use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::protocol::api::k27_write_txn_markers::{
     RequestMarker, RequestTopic as MarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
@@ -165,7 +165,7 @@ impl Admin {
         };
         let response = self
             .client
-            .request(Target::Coordinator(&key), &request)
+            .request(Recipient::Coordinator(&key), &request)
             .retry(code)
             .retry_codes(is_retriable)
             .send()
@@ -231,7 +231,7 @@ impl Admin {
             ..InitProducerIdRequest::default()
         };
         let request =
-            self.client.request(Target::Coordinator(&key), &request).effect(Effect::Write);
+            self.client.request(Recipient::Coordinator(&key), &request).effect(Effect::Write);
         let response = request.retry(|r| r.error_code).retry_codes(is_retriable).send().await?;
         ClientError::check(|| key.to_string(), response.error_code, None)
     }
@@ -272,7 +272,7 @@ impl Admin {
             was_sent.store(true, Ordering::Relaxed);
             let response = self
                 .client
-                .request(Target::Broker(leader), &request)
+                .request(Recipient::Broker(leader), &request)
                 .total_timeout(self.timeout)
                 .send()
                 .await?;

@@ -18,8 +18,8 @@ use crate::client::admin::by_topic;
 use crate::client::error::is_retriable;
 use crate::client::request::Outcome;
 use crate::client::{
-    Client, ClientError, CommittedOffset, ConnectionClass, CoordinatorKey, GroupMetadata, Target,
-    lock,
+    Client, ClientError, CommittedOffset, ConnectionClass, CoordinatorKey, GroupMetadata,
+    Recipient, lock,
 };
 use crate::host;
 use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
@@ -347,7 +347,7 @@ impl Transactions {
         // by itself.
         let client = if committed { self.client.with_full_timeout() } else { self.client.clone() };
         let key = self.coordinator_key();
-        let call = client.request(Target::Coordinator(&key), &request).max_version(max_version);
+        let call = client.request(Recipient::Coordinator(&key), &request).max_version(max_version);
         let Outcome { result, in_doubt } = call
             .retry(|response| response.error_code)
             .retry_codes(is_retriable)
@@ -462,7 +462,8 @@ impl Transactions {
             let max_version = if is_implicit { i16::MAX } else { OFFSETS_EXPLICIT_MAX };
             let request = self.offsets_request(identity, group, offsets);
             let client = self.client.with_full_timeout();
-            let call = client.request(Target::Coordinator(&key), &request).max_version(max_version);
+            let call =
+                client.request(Recipient::Coordinator(&key), &request).max_version(max_version);
             let response = call.retry(offsets_error).retry_codes(is_retriable).send().await?;
             self.check_code(&key, offsets_error(&response))
         };
@@ -519,7 +520,7 @@ impl Transactions {
         let client =
             if self.is_open() { self.client.with_full_timeout() } else { self.client.clone() };
         let key = self.coordinator_key();
-        let call = client.request(Target::Coordinator(&key), request).max_version(max_version);
+        let call = client.request(Recipient::Coordinator(&key), request).max_version(max_version);
         let response = call.retry(code).retry_codes(is_retriable).send().await?;
         self.check_code(&key, code(&response))?;
         Ok(response)

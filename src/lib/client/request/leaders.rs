@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{Effect, Target};
+use super::{Effect, Recipient};
 use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics};
 use crate::host::{Instant, JoinSet};
 use crate::protocol::api::Request;
@@ -62,7 +62,7 @@ impl Client {
                 let client = self.clone();
                 let timeout = routing.time_left();
                 requests.spawn(async move {
-                    let call = client.request(Target::Broker(leader), &request);
+                    let call = client.request(Recipient::Broker(leader), &request);
                     let response = call.total_timeout(timeout).send().await;
                     (partitions, response)
                 });

@@ -1,4 +1,4 @@
-//! The request path: routes a request to its [`Target`], retries it, and refreshes the metadata
+//! The request path: routes a request to its [`Recipient`], retries it, and refreshes the metadata
 //! that routing depends on.
 //!
 //! [`leaders`] splits a request among partition leaders. Produce and Fetch are pipelined, so their
@@ -18,7 +18,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use super::connection::AnyRequest;
 use super::error::is_retriable;
 use super::pool::{ConnectRace, Endpoint};
-use super::target::{Target, is_coordinator_error};
+use super::recipient::{Recipient, is_coordinator_error};
 use super::unresponsive::ResponseWatch;
 use super::{
     Client, ClientError, Connection, ConnectionClass, CoordinatorKey, ErrorCode, FailedAttempt,
@@ -49,7 +49,7 @@ pub(crate) struct Outcome<T> {
 #[must_use]
 pub(crate) struct RequestBuilder<'a, R: Request> {
     client: &'a Client,
-    target: Target<'a>,
+    target: Recipient<'a>,
     options: Options,
     exchange: TypedExchange<'a, R>,
     precondition: Option<&'a dyn Precondition>,
@@ -97,7 +97,7 @@ struct TypedExchange<'a, R: Request> {
 /// One request across all of its attempts.
 struct Call<'a> {
     client: &'a Client,
-    target: Target<'a>,
+    target: Recipient<'a>,
     options: Options,
     exchange: &'a dyn Exchange,
     precondition: Option<&'a dyn Precondition>,
@@ -108,7 +108,7 @@ struct Call<'a> {
 impl Client {
     pub(crate) fn request<'a, R: Request>(
         &'a self,
-        target: Target<'a>,
+        target: Recipient<'a>,
         request: &'a R,
     ) -> RequestBuilder<'a, R> {
         let exchange = TypedExchange { request, error_code: |_| 0, response: Mutex::new(None) };
@@ -118,7 +118,7 @@ impl Client {
 }
 
 impl Options {
-    fn new(target: Target<'_>) -> Options {
+    fn new(target: Recipient<'_>) -> Options {
         Options {
             class: ConnectionClass::General,
             max_version: i16::MAX,
@@ -128,9 +128,9 @@ impl Options {
             is_hedged: false,
             retries: false,
             is_retried: match target {
-                Target::Any | Target::Bootstrap | Target::Broker(_) => is_retriable,
-                Target::Coordinator(_) => is_coordinator_error,
-                Target::Controller => |code| code == ErrorCode::NotController,
+                Recipient::Any | Recipient::Bootstrap | Recipient::Broker(_) => is_retriable,
+                Recipient::Coordinator(_) => is_coordinator_error,
+                Recipient::Controller => |code| code == ErrorCode::NotController,
             },
         }
     }
@@ -160,13 +160,13 @@ impl<'a, R: Request<Response: Send> + Sync> RequestBuilder<'a, R> {
         self
     }
 
-    /// For [`Target::Broker`]: limits the whole attempt, including the time to connect.
+    /// For [`Recipient::Broker`]: limits the whole attempt, including the time to connect.
     pub fn total_timeout(mut self, timeout: Duration) -> Self {
         self.options.total_timeout = Some(timeout);
         self
     }
 
-    /// For [`Target::Any`]: also sends the request to the next broker after each [`ATTEMPT_DELAY`],
+    /// For [`Recipient::Any`]: also sends the request to the next broker after each [`ATTEMPT_DELAY`],
     /// and takes the first response.
     pub fn hedged(mut self) -> Self {
         self.options.is_hedged = true;
@@ -235,7 +235,7 @@ impl<R: Request<Response: Send> + Sync> Exchange for TypedExchange<'_, R> {
 impl<'a> Call<'a> {
     fn run(
         client: &'a Client,
-        target: Target<'a>,
+        target: Recipient<'a>,
         options: Options,
         exchange: &'a dyn Exchange,
         precondition: Option<&'a dyn Precondition>,
@@ -277,20 +277,20 @@ impl<'a> Call<'a> {
 
         let was_in_doubt = self.in_doubt.load(Ordering::Relaxed);
         match self.target {
-            Target::Any if self.options.is_hedged => {
+            Recipient::Any if self.options.is_hedged => {
                 let code = self.send_hedged().await?;
                 self.check(code)?;
             }
-            Target::Any | Target::Bootstrap => {
+            Recipient::Any | Recipient::Bootstrap => {
                 let code = self.send_to_any().await?;
                 self.check(code)?;
             }
-            Target::Broker(broker) => {
+            Recipient::Broker(broker) => {
                 let code = self.send_to_broker(broker).await?;
                 self.check(code)?;
             }
-            Target::Coordinator(key) => self.send_to_coordinator(key, was_in_doubt).await?,
-            Target::Controller => self.send_to_controller().await?,
+            Recipient::Coordinator(key) => self.send_to_coordinator(key, was_in_doubt).await?,
+            Recipient::Controller => self.send_to_controller().await?,
         }
         // This attempt got a final response, so only earlier ones can be in doubt.
         self.in_doubt.store(was_in_doubt, Ordering::Relaxed);
@@ -309,7 +309,7 @@ impl<'a> Call<'a> {
     async fn send_to_any(&self) -> Result<ErrorCode, ClientError> {
         let mut tried = Vec::new();
         let mut timeout = None;
-        let candidates = if matches!(self.target, Target::Bootstrap) {
+        let candidates = if matches!(self.target, Recipient::Bootstrap) {
             self.client.bootstrap_candidates()
         } else {
             self.client.candidates()

@@ -25,8 +25,8 @@ pub(super) fn encode(
     out: &mut Vec<u8>,
 ) -> Result {
     let source = match scalars {
-        Scalars::Typed | Scalars::Edited | Scalars::Marked => Source::Json,
-        Scalars::CsvCells => Source::Cell,
+        Scalars::Typed | Scalars::Edited | Scalars::Marked => ValueOrigin::Json,
+        Scalars::CsvCells => ValueOrigin::Cell,
     };
     let mut encoder = Encoder {
         schema,
@@ -48,12 +48,12 @@ pub(super) fn encode_literal(schema: &AvroSchema, id: TypeId, json: &Json) -> Re
         let mut encoder = Encoder { schema, scalars, limit, steps_left: STEPS_MIN, out: &mut out };
         encoder.encode_value(id, json, source, 0).map(|()| out)
     };
-    encode_as(Source::Default).or_else(|_| encode_as(Source::Json))
+    encode_as(ValueOrigin::Default).or_else(|_| encode_as(ValueOrigin::Json))
 }
 
 /// Where a value comes from, which decides what its strings mean.
 #[derive(Clone, Copy, PartialEq)]
-enum Source {
+enum ValueOrigin {
     Json,
     /// A scalar directly inside a union wrapper.
     Wrapped,
@@ -73,7 +73,13 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    fn encode_value(&mut self, id: TypeId, json: &Json, source: Source, depth: usize) -> Result {
+    fn encode_value(
+        &mut self,
+        id: TypeId,
+        json: &Json,
+        source: ValueOrigin,
+        depth: usize,
+    ) -> Result {
         if let Err(error) = self.limit.check(self.out, depth) {
             self.steps_left = 0;
             return Err(error);
@@ -115,7 +121,7 @@ impl Encoder<'_> {
                     return Ok(());
                 }
                 match embedded_json(json, source) {
-                    Some(embedded) => self.encode_value(id, &embedded, Source::Json, depth),
+                    Some(embedded) => self.encode_value(id, &embedded, ValueOrigin::Json, depth),
                     None => Err(self.mismatch(avro_type, json, source)),
                 }
             }
@@ -142,7 +148,7 @@ impl Encoder<'_> {
         name: &str,
         record: &Record,
         members: &[Member],
-        source: Source,
+        source: ValueOrigin,
         depth: usize,
     ) -> Result {
         self.spend(record.fields.len() / 8)?;
@@ -187,7 +193,7 @@ impl Encoder<'_> {
         self.encode_value(
             field.type_id,
             &Json::parse_data(text.as_bytes())?,
-            Source::Default,
+            ValueOrigin::Default,
             depth,
         )
         .map_err(|error| match field.default {
@@ -205,7 +211,7 @@ impl Encoder<'_> {
         union_type: &Type,
         union: &Union,
         json: &Json,
-        source: Source,
+        source: ValueOrigin,
         depth: usize,
     ) -> Result {
         self.spend(union.branches.len() / 8)?;
@@ -220,18 +226,19 @@ impl Encoder<'_> {
         let is_only_nullable = union.branches.len() <= 2 && union.by_label.contains_key("null");
         let embedded = if is_only_nullable { None } else { embedded_json(json, source) };
         if let [(label, inner)] = embedded.as_ref().unwrap_or(json).members()
-            && source != Source::Default
+            && source != ValueOrigin::Default
             && let Some(at) = union.by_label.get(&**label)
         {
-            let source = if inner.as_str().is_some() { Source::Wrapped } else { Source::Json };
+            let source =
+                if inner.as_str().is_some() { ValueOrigin::Wrapped } else { ValueOrigin::Json };
             match self.encode_branch(union, *at, inner, source, depth)? {
                 Ok(()) => return Ok(()),
                 Err(error) => errors.push(error),
             }
         }
 
-        let source = if source == Source::Json && json.as_str().is_some() {
-            Source::Unwrapped
+        let source = if source == ValueOrigin::Json && json.as_str().is_some() {
+            ValueOrigin::Unwrapped
         } else {
             source
         };
@@ -239,7 +246,7 @@ impl Encoder<'_> {
         let candidates = self.branch_order(union, json, source);
         for (tried, at) in candidates.iter().enumerate() {
             match self.encode_branch(union, *at, json, source, depth)? {
-                Ok(()) if source == Source::Default => return Ok(()),
+                Ok(()) if source == ValueOrigin::Default => return Ok(()),
                 Ok(()) => {
                     return self.check_one_record(union, &candidates[tried..], json, source, depth);
                 }
@@ -252,9 +259,9 @@ impl Encoder<'_> {
     }
 
     /// Returns the indexes of the branches in the order in which to try them for `json`.
-    fn branch_order(&self, union: &Union, json: &Json, source: Source) -> Vec<usize> {
+    fn branch_order(&self, union: &Union, json: &Json, source: ValueOrigin) -> Vec<usize> {
         // A default takes the first matching branch in the order of the schema.
-        if source == Source::Default {
+        if source == ValueOrigin::Default {
             return (0..union.branches.len()).collect();
         }
         // Branches of the value's own JSON kind come first. The sort is stable.
@@ -271,7 +278,7 @@ impl Encoder<'_> {
         union: &Union,
         candidates: &[usize],
         json: &Json,
-        source: Source,
+        source: ValueOrigin,
         depth: usize,
     ) -> Result {
         let schema = self.schema;
@@ -298,7 +305,7 @@ impl Encoder<'_> {
         union: &Union,
         at: usize,
         json: &Json,
-        source: Source,
+        source: ValueOrigin,
         depth: usize,
     ) -> Result<Result> {
         let start = self.out.len();
@@ -324,7 +331,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn mismatch(&self, expected: &Type, json: &Json, source: Source) -> DataError {
+    fn mismatch(&self, expected: &Type, json: &Json, source: ValueOrigin) -> DataError {
         let types = match expected {
             Type::Union(union) => {
                 union.branches.iter().map(|branch| self.schema.get(branch.type_id)).collect()
@@ -355,10 +362,10 @@ impl Encoder<'_> {
             {
                 ""
             }
-            Some(_) if source != Source::Cell && is_decimal => {
+            Some(_) if source != ValueOrigin::Cell && is_decimal => {
                 " (write it as a number, without quotes)"
             }
-            Some(text) if source != Source::Cell && Decimal::parse(text).is_some() => {
+            Some(text) if source != ValueOrigin::Cell && Decimal::parse(text).is_some() => {
                 " (a string, not a number)"
             }
             Some(_) if matches!(expected, Type::Bytes(Binary::Plain)) => {
@@ -391,16 +398,16 @@ fn kind_of(json: &Json) -> JsonKind {
 }
 
 /// Returns the text of a CSV cell, and `None` for any other value.
-fn cell_text<'a>(json: &'a Json, source: Source) -> Option<&'a str> {
-    if source == Source::Cell { json.as_str() } else { None }
+fn cell_text<'a>(json: &'a Json, source: ValueOrigin) -> Option<&'a str> {
+    if source == ValueOrigin::Cell { json.as_str() } else { None }
 }
 
-fn is_empty_cell(json: &Json, source: Source) -> bool {
-    source == Source::Cell && json.as_str() == Some("")
+fn is_empty_cell(json: &Json, source: ValueOrigin) -> bool {
+    source == ValueOrigin::Cell && json.as_str() == Some("")
 }
 
 /// Parses a CSV cell that holds an array or an object.
-fn embedded_json<'a>(json: &'a Json, source: Source) -> Option<Json<'a>> {
+fn embedded_json<'a>(json: &'a Json, source: ValueOrigin) -> Option<Json<'a>> {
     let cell = cell_text(json, source)?;
     if !cell.trim_start().starts_with(['[', '{']) {
         return None;
@@ -410,7 +417,12 @@ fn embedded_json<'a>(json: &'a Json, source: Source) -> Option<Json<'a>> {
 
 /// Writes a value of a type that contains no other types. Returns `None` and writes nothing if it
 /// does not match.
-fn write_scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>) -> Option<()> {
+fn write_scalar(
+    avro_type: &Type,
+    json: &Json,
+    source: ValueOrigin,
+    out: &mut Vec<u8>,
+) -> Option<()> {
     let cell = cell_text(json, source).map(str::trim);
     let number = numeral(json, source);
     let integer = |temporal: &Option<Temporal>| {
@@ -459,7 +471,7 @@ fn write_scalar(avro_type: &Type, json: &Json, source: Source, out: &mut Vec<u8>
 }
 
 /// Returns the text of a JSON number or a CSV cell.
-fn numeral<'a>(json: &'a Json, source: Source) -> Option<&'a str> {
+fn numeral<'a>(json: &'a Json, source: ValueOrigin) -> Option<&'a str> {
     if let Json::Number(text) = json { Some(text) } else { cell_text(json, source).map(str::trim) }
 }
 
@@ -468,28 +480,37 @@ fn exact_integer(text: &str) -> Option<i64> {
 }
 
 /// Explains why a number is probably not in the unit of its timestamp.
-fn doubt_unit(temporal: Temporal, count: i64, source: Source) -> Option<String> {
+fn doubt_unit(temporal: Temporal, count: i64, source: ValueOrigin) -> Option<String> {
     match source {
-        Source::Cell => temporal.doubt_cell(count),
-        Source::Json | Source::Wrapped | Source::Unwrapped => temporal.doubt_number(count),
-        Source::Default => None,
+        ValueOrigin::Cell => temporal.doubt_cell(count),
+        ValueOrigin::Json | ValueOrigin::Wrapped | ValueOrigin::Unwrapped => {
+            temporal.doubt_number(count)
+        }
+        ValueOrigin::Default => None,
     }
 }
 
 /// Returns the content of `bytes`, or of a `fixed` of `size`.
-fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> Option<Vec<u8>> {
+fn binary(
+    logical: Binary,
+    size: Option<usize>,
+    json: &Json,
+    source: ValueOrigin,
+) -> Option<Vec<u8>> {
     let Json::String(text) = json else { return readable(logical, size, json) };
     let raw: Option<Vec<u8>> = text.chars().map(|c| u8::try_from(c).ok()).collect();
     let raw =
         raw.filter(|raw| size.is_none_or(|size| size == raw.len())).filter(|raw| match logical {
             Binary::Plain => true,
-            _ if source == Source::Cell => false,
+            _ if source == ValueOrigin::Cell => false,
             Binary::InvalidDecimal => {
-                matches!(source, Source::Wrapped | Source::Default)
+                matches!(source, ValueOrigin::Wrapped | ValueOrigin::Default)
                     || Decimal::parse(text.trim()).is_none()
             }
             Binary::Uuid | Binary::Duration => true,
-            _ if source == Source::Unwrapped || raw.is_empty() && source != Source::Default => {
+            _ if source == ValueOrigin::Unwrapped
+                || raw.is_empty() && source != ValueOrigin::Default =>
+            {
                 false
             }
             Binary::Decimal { precision, .. } => {
@@ -499,14 +520,14 @@ fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> 
         });
 
     if matches!(logical, Binary::Plain | Binary::InvalidDecimal)
-        || (source == Source::Default && raw.is_some())
+        || (source == ValueOrigin::Default && raw.is_some())
     {
         return raw;
     }
     let Some(raw) = raw else { return readable(logical, size, json) };
     if matches!(logical, Binary::Uuid | Binary::Duration) {
         return Some(raw).filter(|raw| {
-            source == Source::Wrapped || !raw.iter().all(|byte| matches!(byte, b' '..=b'~'))
+            source == ValueOrigin::Wrapped || !raw.iter().all(|byte| matches!(byte, b' '..=b'~'))
         });
     }
 
@@ -515,7 +536,7 @@ fn binary(logical: Binary, size: Option<usize>, json: &Json, source: Source) -> 
     let has_fraction =
         raw.windows(3).any(|three| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']));
     match source {
-        Source::Wrapped => (!has_fraction).then_some(raw),
+        ValueOrigin::Wrapped => (!has_fraction).then_some(raw),
         _ if has_fraction && Decimal::parse(text).is_some() => readable(logical, size, json),
         _ => is_clearly_binary(&raw).then_some(raw),
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::JsonSchema;
-use super::graph::{Graph, Node, NodeId, ROOT, Target};
+use super::graph::{AppliesTo, Graph, Node, NodeId, ROOT};
 use crate::schema::json::{Json, boolean_cell};
 use crate::schema::{CellType, Column};
 
@@ -103,7 +103,7 @@ fn applicable(graph: &Graph, mut pending: Vec<NodeId>) -> Vec<&Node> {
     while let Some(id) = pending.pop() {
         if seen.insert(id) {
             let edges = graph.nodes[id].edges.iter().filter(|edge| {
-                edge.target == Target::SameValue && !matches!(edge.keyword, "not" | "if")
+                edge.target == AppliesTo::SameValue && !matches!(edge.keyword, "not" | "if")
             });
             pending.extend(edges.map(|edge| edge.node));
         }

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 
 use serde_json::Value;
 
-use super::graph::{Graph, Node, NodeId, ROOT, Target};
+use super::graph::{AppliesTo, Graph, Node, NodeId, ROOT};
 use super::size::{ERROR_BYTES, children, size_of_value};
 use crate::schema::DataError;
 
@@ -128,7 +128,7 @@ impl Estimator<'_> {
 
         for edge in &node.edges {
             match edge.target {
-                Target::SameValue => {
+                AppliesTo::SameValue => {
                     let inner = if edge.keyword == "$ref" {
                         self.visit_once(edge.node, value, depth + 1)?
                     } else {
@@ -136,13 +136,13 @@ impl Estimator<'_> {
                     };
                     cost.add_nested(inner, inner.repeats + 1, has_unevaluated);
                 }
-                Target::Members => {
+                AppliesTo::Members => {
                     for (_, member) in value.as_object().into_iter().flatten() {
                         let inner = self.visit(edge.node, member, depth + 1)?;
                         cost.add_nested(inner, 0, has_unevaluated);
                     }
                 }
-                Target::Items => {
+                AppliesTo::Items => {
                     let repeats = usize::from(edge.keyword == "contains");
                     for item in value.as_array().into_iter().flatten() {
                         let inner = self.visit(edge.node, item, depth + 1)?;

@@ -24,23 +24,26 @@ pub(super) const ROOT: NodeId = 0;
 
 /// What a keyword applies its subschemas to.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Target {
+pub(super) enum AppliesTo {
     SameValue,
     Members,
     Items,
 }
 
 /// The keywords that hold subschemas, apart from `properties` and references.
-const APPLICATORS: &[(Target, &[&str])] = &[
+const APPLICATORS: &[(AppliesTo, &[&str])] = &[
     (
-        Target::SameValue,
+        AppliesTo::SameValue,
         &["allOf", "anyOf", "oneOf", "not", "if", "then", "else", "dependentSchemas"],
     ),
     (
-        Target::Members,
+        AppliesTo::Members,
         &["patternProperties", "additionalProperties", "unevaluatedProperties", "propertyNames"],
     ),
-    (Target::Items, &["items", "prefixItems", "additionalItems", "unevaluatedItems", "contains"]),
+    (
+        AppliesTo::Items,
+        &["items", "prefixItems", "additionalItems", "unevaluatedItems", "contains"],
+    ),
 ];
 
 pub(super) struct Graph {
@@ -64,7 +67,7 @@ pub(super) struct Edge {
     pub keyword: &'static str,
     /// The pattern or property name, if the keyword holds a map of subschemas.
     pub key: String,
-    pub target: Target,
+    pub target: AppliesTo,
     pub node: NodeId,
 }
 
@@ -92,7 +95,7 @@ impl Node {
         self.edges.push(Edge {
             keyword: "$ref",
             key: String::new(),
-            target: Target::SameValue,
+            target: AppliesTo::SameValue,
             node,
         });
     }

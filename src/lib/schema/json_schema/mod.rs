@@ -123,7 +123,7 @@ impl Format for JsonSchema {
                 None => best = best.max(Some(Declaration::Lacking)),
             }
             for edge in &node.edges {
-                if edge.target != graph::Target::Members {
+                if edge.target != graph::AppliesTo::Members {
                     pending.push((edge.node, path));
                 } else if self.graph.nodes[edge.node].keywords != false {
                     best = Some(Declaration::Unknown);

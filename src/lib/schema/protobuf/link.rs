@@ -7,7 +7,7 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 use protox::file::{FileResolver, GoogleFileResolver};
 
 use super::builtin;
-use super::source::{Source, located};
+use super::source::{UnlinkedFile, located};
 use crate::schema::error::excerpt;
 use crate::schema::{Origin, ResolvedReference, SchemaError};
 
@@ -81,8 +81,8 @@ struct Linker<'a> {
 }
 
 impl Linker<'_> {
-    fn parse(&self, name: &str, text: &str) -> Result<Source, SchemaError> {
-        let mut source = Source::parse(name, text)?;
+    fn parse(&self, name: &str, text: &str) -> Result<UnlinkedFile, SchemaError> {
+        let mut source = UnlinkedFile::parse(name, text)?;
         if self.pass != Pass::Strict {
             source.strip_options();
         }
@@ -97,7 +97,7 @@ impl Linker<'_> {
     }
 
     /// Adds a file after its imports, and returns the number of its chains of public imports.
-    fn add(&mut self, mut source: Source, depth: usize) -> Result<usize, SchemaError> {
+    fn add(&mut self, mut source: UnlinkedFile, depth: usize) -> Result<usize, SchemaError> {
         let name = source.descriptor.name().to_owned();
         self.public_chains.insert(name.clone(), None);
 
@@ -154,7 +154,7 @@ impl Linker<'_> {
         }
         // A reference cannot replace a well-known type, whose JSON form depends on its fields.
         let source = if let Ok(file) = GoogleFileResolver::new().open_file(name) {
-            Source { descriptor: file.into(), encoded: None }
+            UnlinkedFile { descriptor: file.into(), encoded: None }
         } else if let Some(reference) =
             self.references.iter().find(|reference| reference.name == name)
         {

@@ -234,7 +234,7 @@ impl Schema {
 
     /// Returns the imports of a Protobuf file that need a reference.
     pub fn protobuf_imports(text: &str) -> Result<Vec<String>, SchemaError> {
-        Ok(source::Source::parse(link::ROOT_NAME, text)?
+        Ok(source::UnlinkedFile::parse(link::ROOT_NAME, text)?
             .descriptor
             .dependency
             .into_iter()

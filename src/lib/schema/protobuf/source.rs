@@ -23,14 +23,14 @@ const NAME_BYTES_MAX: usize = 1024;
 const CONFLUENT_META: &str = "confluent/meta.proto";
 
 /// A file whose type names are not resolved yet.
-pub(super) struct Source {
+pub(super) struct UnlinkedFile {
     pub descriptor: FileDescriptorProto,
     /// The bytes of a base64 descriptor. Unlike `descriptor`, they include custom options.
     pub encoded: Option<Vec<u8>>,
 }
 
-impl Source {
-    pub fn parse(name: &str, text: &str) -> Result<Source, SchemaError> {
+impl UnlinkedFile {
+    pub fn parse(name: &str, text: &str) -> Result<UnlinkedFile, SchemaError> {
         let mut source = match STANDARD.decode(text.trim()) {
             Ok(bytes) if bytes.is_empty() => return Err(SchemaError::new("the schema is empty")),
             Ok(mut bytes) => {
@@ -42,9 +42,9 @@ impl Source {
                 let descriptor = FileDescriptorProto::decode(&bytes[..]).map_err(|_| {
                     SchemaError::new("expected .proto text or a base64 FileDescriptorProto")
                 })?;
-                Source { descriptor, encoded: Some(bytes) }
+                UnlinkedFile { descriptor, encoded: Some(bytes) }
             }
-            Err(_) => Source { descriptor: parse_text(name, text)?, encoded: None },
+            Err(_) => UnlinkedFile { descriptor: parse_text(name, text)?, encoded: None },
         };
 
         let file = &mut source.descriptor;

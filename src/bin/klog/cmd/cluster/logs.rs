@@ -12,7 +12,7 @@ use klog::internal::cluster::ServiceStatus;
 use serde::Serialize;
 use serde_json::json;
 
-use super::services::{self, Target, parse_target};
+use super::services::{self, NodeOrService, parse_target};
 use super::{ClusterArgs, runtime};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
@@ -55,7 +55,7 @@ struct LogLine<'a> {
 struct LogsArgs {
     /// Node IDs or services [default: all]
     #[arg(value_name = "N", value_parser = parse_target)]
-    node: Vec<Target>,
+    node: Vec<NodeOrService>,
     #[command(flatten)]
     cluster: ClusterArgs,
     /// Keep printing new lines

@@ -6,7 +6,7 @@ use klog::internal::cluster::{spread_leaders, stranded};
 use klog::types::BrokerId;
 use serde::Serialize;
 
-use super::services::{self, ProcessRow, Target, parse_target};
+use super::services::{self, NodeOrService, ProcessRow, parse_target};
 use super::{
     ClusterArgs, current_exe, interruptible, parse_node_id, runtime, unique_ids, with_unset_hint,
 };
@@ -19,7 +19,7 @@ use crate::output::report::{Report, count_of};
 struct TargetArgs {
     /// Node IDs, or the services registry, console and issuer
     #[arg(value_name = "N", required = true, value_parser = parse_target)]
-    node: Vec<Target>,
+    node: Vec<NodeOrService>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }

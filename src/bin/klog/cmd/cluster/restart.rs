@@ -8,7 +8,7 @@ use klog::internal::cluster::ShutdownSignals;
 use klog::types::BrokerId;
 
 use super::nodes::{check_leaders, existing_nodes, warn_if_not_ready};
-use super::services::{self, ProcessRow, Target, parse_target};
+use super::services::{self, NodeOrService, ProcessRow, parse_target};
 use super::{ClusterArgs, current_exe, interruptible_by, runtime, with_unset_hint};
 use crate::command::{Scope, Subcommand};
 use crate::context::Context;
@@ -24,7 +24,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(120);
 struct RestartArgs {
     /// Node IDs, or the services registry, console and issuer
     #[arg(value_name = "N", value_parser = parse_target)]
-    node: Vec<Target>,
+    node: Vec<NodeOrService>,
     #[command(flatten)]
     cluster: ClusterArgs,
     /// Restart one node at a time

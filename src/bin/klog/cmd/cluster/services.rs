@@ -14,7 +14,7 @@ use crate::output::report::{Report, Row, list_of};
 
 /// A node or service on the command line.
 #[derive(Clone, Copy)]
-pub enum Target {
+pub enum NodeOrService {
     Node(BrokerId),
     Service(Service),
 }
@@ -109,21 +109,24 @@ impl ConnectionDetails {
     }
 }
 
-pub fn parse_target(text: &str) -> Result<Target, Failure> {
+pub fn parse_target(text: &str) -> Result<NodeOrService, Failure> {
     Service::named(text).map_or_else(
-        || parse_node_id(text).map(Target::Node),
-        |service| Ok(Target::Service(service)),
+        || parse_node_id(text).map(NodeOrService::Node),
+        |service| Ok(NodeOrService::Service(service)),
     )
 }
 
 /// Splits `targets` into nodes and services. Fails if the cluster lacks one of the services.
-pub fn split(targets: &[Target], home: &Home) -> Result<(Vec<BrokerId>, Vec<Service>), Failure> {
+pub fn split(
+    targets: &[NodeOrService],
+    home: &Home,
+) -> Result<(Vec<BrokerId>, Vec<Service>), Failure> {
     let mut ids = Vec::new();
     let mut services = Vec::new();
     for target in targets {
         match *target {
-            Target::Node(id) => ids.push(id),
-            Target::Service(service) => services.push(service),
+            NodeOrService::Node(id) => ids.push(id),
+            NodeOrService::Service(service) => services.push(service),
         }
     }
 

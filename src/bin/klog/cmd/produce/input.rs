@@ -15,7 +15,7 @@ use super::options::{Input, Options};
 use super::origins::LineRun;
 use super::replay::Replay;
 use super::sink::Sink;
-use super::source::{FillResult, Source, TERMINAL_LINE_BYTES_MAX};
+use super::source::{FillResult, InputFile, TERMINAL_LINE_BYTES_MAX};
 use super::tracker::DeliveryTracker;
 use crate::error::{self, Code, Failure};
 use crate::output::report::format_size;
@@ -142,7 +142,7 @@ fn read_once(
     let files = match &options.input {
         Input::Stdin => {
             let read_error = {
-                let mut source = Source::stdin(is_text, shutdown)?;
+                let mut source = InputFile::stdin(is_text, shutdown)?;
                 read_source(replay, &mut source, sink, tracker, stats, out)?
             };
             return match read_error {
@@ -159,9 +159,9 @@ fn read_once(
         let name = || path.display().to_string();
         tracker.start_file(stats.records + 1, name());
         let opened = if path.as_os_str() == "-" {
-            Source::stdin(is_text, shutdown)
+            InputFile::stdin(is_text, shutdown)
         } else {
-            Source::file(path, is_text, shutdown)
+            InputFile::file(path, is_text, shutdown)
         };
         let read_error = match opened {
             Ok(mut source) => {
@@ -205,7 +205,7 @@ fn handle_read_error(
 /// can be produced at all.
 fn read_source(
     replay: &mut Option<Replay>,
-    source: &mut Source<'_>,
+    source: &mut InputFile<'_>,
     sink: &mut Sink<'_>,
     tracker: &DeliveryTracker,
     stats: &mut InputStats,
@@ -302,7 +302,7 @@ fn read_source(
 
 /// Like [`read_source`], for `--multiline` and the logs of containers.
 fn read_multiline(
-    source: &mut Source<'_>,
+    source: &mut InputFile<'_>,
     sink: &mut Sink<'_>,
     tracker: &DeliveryTracker,
     stats: &mut InputStats,
@@ -350,7 +350,7 @@ enum Stop {
 
 impl Feeder<'_, '_> {
     /// Adapts the parser to the first bytes of the source, and warns about their format.
-    fn check_start(&mut self, source: &Source<'_>, out: Output) -> Result<(), Failure> {
+    fn check_start(&mut self, source: &InputFile<'_>, out: Output) -> Result<(), Failure> {
         if source.is_avro() {
             self.parser
                 .expect_avro_records()
@@ -381,7 +381,7 @@ impl Feeder<'_, '_> {
     }
 
     /// Removes the parsed bytes from the buffer, and shows the progress and the parser's warnings.
-    fn consume_parsed(&mut self, source: &mut Source<'_>, out: Output) {
+    fn consume_parsed(&mut self, source: &mut InputFile<'_>, out: Output) {
         let parsed_len = std::mem::take(&mut self.parsed_len);
         self.read += parsed_len as u64;
         self.stats.bytes += parsed_len as u64;
@@ -392,7 +392,7 @@ impl Feeder<'_, '_> {
     }
 
     /// Records that a signal stopped the reading, and whether input remained.
-    fn on_interrupt(&mut self, source: &Source<'_>, out: Output) {
+    fn on_interrupt(&mut self, source: &InputFile<'_>, out: Output) {
         // Clear the progress bar first, because it cannot be erased once a message is printed below
         // it.
         self.progress.clear();
@@ -407,7 +407,7 @@ impl Feeder<'_, '_> {
     }
 
     /// Handles the complete records in the buffer. A large buffer is parsed on several threads.
-    fn feed_buffer(&mut self, source: &Source<'_>, at_end: bool) -> anyhow::Result<Stop> {
+    fn feed_buffer(&mut self, source: &InputFile<'_>, at_end: bool) -> anyhow::Result<Stop> {
         let bytes = &source.bytes()[..source.bytes().len().min(PARALLEL_BYTES_MAX)];
         let threads_count = threads_count().min(bytes.len() / PIECE_BYTES);
         let mut lookaheads: Vec<_> =
@@ -442,7 +442,7 @@ impl Feeder<'_, '_> {
     /// its end is known.
     fn feed(
         &mut self,
-        source: &Source<'_>,
+        source: &InputFile<'_>,
         end: usize,
         at_end: bool,
         mut ahead: ParsedAhead,

@@ -1,6 +1,6 @@
 //! `klog produce`: turns stdin or files into records.
 //!
-//! `Source (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes) →
+//! `InputFile (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes) →
 //! Delivery (target, job) → DeliveryTracker (counts)`
 
 mod command;

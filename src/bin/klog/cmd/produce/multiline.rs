@@ -15,7 +15,7 @@ use memchr::memchr_iter;
 use super::failed_file::without_leading_line_breaks;
 use super::origins::LineRun;
 use super::sink::Sink;
-use super::source::{FillResult, Source};
+use super::source::{FillResult, InputFile};
 use super::tracker::DeliveryTracker;
 use crate::output::{Output, STATUS};
 
@@ -236,7 +236,7 @@ impl<'a> TextFeeder<'a> {
     pub fn read_source(
         &mut self,
         sink: &mut Sink<'_>,
-        source: &mut Source<'_>,
+        source: &mut InputFile<'_>,
     ) -> anyhow::Result<io::Result<FillResult>> {
         self.start_at(1);
         let mut idle_at = Instant::now();

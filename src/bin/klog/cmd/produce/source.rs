@@ -28,7 +28,7 @@ const READ_AHEAD_TIME: Duration = Duration::from_millis(100);
 pub const TERMINAL_LINE_BYTES_MAX: usize = 4095;
 
 /// A file or stdin.
-pub struct Source<'a> {
+pub struct InputFile<'a> {
     file: Rc<File>,
     decoder: InputDecoder<'a>,
     /// True for pipes, terminals and other files that are not regular.
@@ -46,13 +46,13 @@ pub struct Source<'a> {
     /// `buffer[from..to]` has been read but not consumed.
     from: usize,
     to: usize,
-    /// See [`Source::read_whole_chunks`].
+    /// See [`InputFile::read_whole_chunks`].
     reads_whole_chunks: bool,
     /// An error that followed some input, and is returned after that input is parsed.
     error: Option<io::Error>,
 }
 
-/// The result of [`Source::fill`].
+/// The result of [`InputFile::fill`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FillResult {
     /// More input may follow.
@@ -88,9 +88,9 @@ impl Read for PolledFile<'_> {
     }
 }
 
-impl<'a> Source<'a> {
+impl<'a> InputFile<'a> {
     /// Opens stdin. Text is decompressed and transcoded if necessary.
-    pub fn stdin(is_text: bool, shutdown: &'a CancellationToken) -> io::Result<Source<'a>> {
+    pub fn stdin(is_text: bool, shutdown: &'a CancellationToken) -> io::Result<InputFile<'a>> {
         if io::stdin().is_terminal() {
             // Without a prompt, the command would appear to hang.
             let _ = std::io::Write::write_all(
@@ -98,9 +98,13 @@ impl<'a> Source<'a> {
                 b"klog: enter one record per line; press Ctrl-D to finish\n",
             );
         }
-        Ok(Source {
+        Ok(InputFile {
             is_stdin: true,
-            ..Source::new(File::from(io::stdin().as_fd().try_clone_to_owned()?), is_text, shutdown)
+            ..InputFile::new(
+                File::from(io::stdin().as_fd().try_clone_to_owned()?),
+                is_text,
+                shutdown,
+            )
         })
     }
 
@@ -108,23 +112,23 @@ impl<'a> Source<'a> {
         path: &Path,
         is_text: bool,
         shutdown: &'a CancellationToken,
-    ) -> io::Result<Source<'a>> {
+    ) -> io::Result<InputFile<'a>> {
         if !path.metadata()?.file_type().is_fifo() {
-            return Ok(Source::new(File::open(path)?, is_text, shutdown));
+            return Ok(InputFile::new(File::open(path)?, is_text, shutdown));
         }
         // A blocking open of a named pipe waits for a writer and ignores shutdown requests.
         let file = File::options().read(true).custom_flags(OFlag::O_NONBLOCK.bits()).open(path)?;
         fcntl(&file, FcntlArg::F_SETFL(OFlag::empty()))?;
-        Ok(Source::new(file, is_text, shutdown))
+        Ok(InputFile::new(file, is_text, shutdown))
     }
 
-    fn new(file: File, is_text: bool, shutdown: &'a CancellationToken) -> Source<'a> {
+    fn new(file: File, is_text: bool, shutdown: &'a CancellationToken) -> InputFile<'a> {
         let regular = file.metadata().ok().filter(|metadata| metadata.is_file());
         let length = regular.as_ref().map(|metadata| metadata.len());
         let is_terminal = file.is_terminal();
         let may_block = regular.is_none();
         let file = Rc::new(file);
-        Source {
+        InputFile {
             decoder: InputDecoder::new(
                 Box::new(PolledFile {
                     file: Rc::clone(&file),
@@ -150,7 +154,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Makes [`Source::fill`] read all input that is ready, up to a chunk, so that there is work
+    /// Makes [`InputFile::fill`] read all input that is ready, up to a chunk, so that there is work
     /// for several threads.
     pub fn read_whole_chunks(&mut self) {
         self.reads_whole_chunks = !self.is_terminal;
@@ -181,7 +185,7 @@ impl<'a> Source<'a> {
         self.length
     }
 
-    /// Converts a count of consumed bytes to a position that is comparable with [`Source::length`].
+    /// Converts a count of consumed bytes to a position that is comparable with [`InputFile::length`].
     pub fn position(&self, consumed: u64) -> u64 {
         if self.decoder.is_transforming() {
             (&*self.file).stream_position().unwrap_or(consumed)

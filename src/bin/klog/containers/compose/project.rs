@@ -10,7 +10,7 @@ use super::env_file;
 use super::location::error_at;
 use super::service::Service;
 use super::variables::{Variables, read_start};
-use super::yaml::{self, Merge, Node, Source, Value};
+use super::yaml::{self, ComposeFile, Merge, Node, Value};
 use crate::error::Failure;
 
 /// How deep `include` and `extends` may nest. The limit also ends a cycle.
@@ -33,7 +33,7 @@ pub struct Project {
 pub fn is_compose_file(path: &Path) -> bool {
     let Ok(bytes) = read_start(path) else { return false };
     let text = text::decode_lossy(&bytes);
-    let source = Rc::new(Source {
+    let source = Rc::new(ComposeFile {
         path: path.to_owned(),
         directory: PathBuf::new(),
         variables: Rc::default(),

@@ -10,7 +10,7 @@ use super::variables::Variables;
 use crate::error::Failure;
 
 /// A file, and the context in which its values are read.
-pub struct Source {
+pub struct ComposeFile {
     pub path: PathBuf,
     /// The base of relative paths.
     pub directory: PathBuf,
@@ -22,7 +22,7 @@ pub struct Source {
 pub struct Node {
     pub value: Value,
     pub merge: Merge,
-    pub source: Rc<Source>,
+    pub source: Rc<ComposeFile>,
     line: usize,
 }
 
@@ -75,7 +75,7 @@ pub fn read(
     variables: &Rc<Variables>,
 ) -> Result<Vec<Node>, Failure> {
     let text = variables.read(path)?;
-    let source = Rc::new(Source {
+    let source = Rc::new(ComposeFile {
         path: path.to_owned(),
         directory: directory.to_owned(),
         variables: Rc::clone(variables),
@@ -86,7 +86,7 @@ pub fn read(
 /// Parses the config of a program into dotted keys below `key`, and their values. A list of strings
 /// becomes one comma-separated value.
 pub fn parse_flat(key: &str, text: &str) -> Result<Vec<(String, String)>, String> {
-    let source = Rc::new(Source {
+    let source = Rc::new(ComposeFile {
         path: PathBuf::new(),
         directory: PathBuf::new(),
         variables: Rc::default(),
@@ -120,11 +120,11 @@ fn flatten(key: &str, node: &Node, entries: &mut Vec<(String, String)>) -> Resul
     Ok(())
 }
 
-pub fn parse(text: &str, source: &Rc<Source>) -> Result<Vec<Node>, String> {
+pub fn parse(text: &str, source: &Rc<ComposeFile>) -> Result<Vec<Node>, String> {
     yaml::documents(text)?.iter().map(|document| convert(document, source)).collect()
 }
 
-fn convert(node: &yaml::Node, source: &Rc<Source>) -> Result<Node, String> {
+fn convert(node: &yaml::Node, source: &Rc<ComposeFile>) -> Result<Node, String> {
     let value = match &node.value {
         yaml::Value::Scalar(scalar_type) => scalar(*scalar_type, node),
         yaml::Value::List(items) => {

@@ -8,7 +8,7 @@ use crate::broker::api::context::Context;
 use crate::broker::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
 use crate::broker::to_wire;
 use crate::config::share::DEAD_LETTER_TOPIC;
-use crate::config::{Entry, Kind, Layers, Scope, Settings, Source, cordon, keys};
+use crate::config::{ConfigLayer, Entry, Kind, Layers, Scope, Settings, cordon, keys};
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
 use crate::types::{BrokerId, CollectMap as _, default_min_isr};
@@ -30,14 +30,14 @@ pub mod kind {
 }
 
 /// Kafka's `ConfigSource`.
-pub fn source_number(source: Source) -> i8 {
+pub fn source_number(source: ConfigLayer) -> i8 {
     match source {
-        Source::Topic => 1,
-        Source::DynamicBroker => 2,
-        Source::DynamicDefault => 3,
-        Source::Static => 4,
-        Source::Default => 5,
-        Source::Group => 8,
+        ConfigLayer::Topic => 1,
+        ConfigLayer::DynamicBroker => 2,
+        ConfigLayer::DynamicDefault => 3,
+        ConfigLayer::Static => 4,
+        ConfigLayer::Default => 5,
+        ConfigLayer::Group => 8,
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::broker::api::context::Context;
 use crate::broker::controller::{ClusterImage, Resource};
-use crate::config::{Entry, Layers, Scope, Settings, Source, key, keys, unimplemented};
+use crate::config::{ConfigLayer, Entry, Layers, Scope, Settings, key, keys, unimplemented};
 use crate::protocol::api::k32_describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResponse, RequestResource, ResponseConfig,
     ResponseResult, ResponseSynonym,
@@ -143,11 +143,11 @@ fn describe_broker(
 ) -> Vec<ResponseConfig> {
     let ignored = unimplemented::keys()
         .map(|key| layers.broker_entry(key))
-        .filter(|entry| entry.source != Source::Default);
+        .filter(|entry| entry.source != ConfigLayer::Default);
     let factor = image.default_replication_factor();
     let configured =
         key(Scope::Broker, "default.replication.factor").map(|key| layers.broker_entry(key));
-    let configured = configured.filter(|entry| entry.source != Source::Default);
+    let configured = configured.filter(|entry| entry.source != ConfigLayer::Default);
     let in_effect = configured.and_then(|entry| entry.value?.parse().ok()).unwrap_or(factor);
     let min_isr = default_min_isr(in_effect.unsigned_abs().into());
     keys(Scope::Broker)

@@ -25,7 +25,7 @@ const RENEW_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The process whose report is requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Target {
+struct PeerProcess {
     address: String,
     /// `None` for a node that has only called this one.
     incarnation: Option<Uuid>,
@@ -45,7 +45,7 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
     let mut foreign_caller = peers.foreign_caller();
     // A node without a cluster id has no metadata that could be outdated.
     let cluster = peers.cluster_known().await;
-    let mut requested: BTreeMap<BrokerId, (Target, Outcome)> = BTreeMap::new();
+    let mut requested: BTreeMap<BrokerId, (PeerProcess, Outcome)> = BTreeMap::new();
     loop {
         let mut targets = BTreeMap::new();
         // A node of another cluster cannot be connected to. It matters only to a node that may have
@@ -55,13 +55,13 @@ pub async fn collect_reports(quorum: QuorumHandle, peers: Arc<Peers>) {
                 [callers.borrow().clone(), Vec::from_iter(foreign_caller.borrow().clone())]
                     .concat();
             for IncomingPeer { id, address } in incoming {
-                targets.insert(id, Target { address, incarnation: None });
+                targets.insert(id, PeerProcess { address, incarnation: None });
             }
         }
         let connected = reachability.borrow().connected.clone();
         for id in connected {
             if let Some(address) = peers.called_at(id) {
-                targets.insert(id, Target { address, incarnation: peers.incarnation(id) });
+                targets.insert(id, PeerProcess { address, incarnation: peers.incarnation(id) });
             }
         }
 

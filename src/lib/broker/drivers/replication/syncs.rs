@@ -8,7 +8,7 @@ use std::pin::Pin;
 use futures_util::future::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use crate::broker::runtime::supervisor::Job;
+use crate::broker::runtime::supervisor::BackgroundJob;
 use crate::broker::storage::partition::SyncWait;
 
 use super::session::Key;
@@ -20,7 +20,7 @@ pub(super) struct Syncs {
     awaited: BTreeSet<Key>,
     running: FuturesUnordered<Pin<Box<dyn Future<Output = Key> + Send + Sync>>>,
     /// The report in flight. Syncs that end meanwhile share the next one.
-    report: Option<Job<()>>,
+    report: Option<BackgroundJob<()>>,
 }
 
 impl Syncs {
@@ -56,7 +56,7 @@ impl Syncs {
     }
 
     /// Sets the report that [`Syncs::next_report`] waits for.
-    pub fn set_report(&mut self, report: Job<()>) {
+    pub fn set_report(&mut self, report: BackgroundJob<()>) {
         self.report = Some(report);
     }
 }

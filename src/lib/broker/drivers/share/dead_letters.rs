@@ -19,7 +19,7 @@ use crate::protocol::records::{BatchBuilder, BatchFull, BatchOptions, Header, Re
 use crate::types::{BrokerId, Clock as _, PartitionIndex, WallMs};
 
 use super::ShareService;
-use super::scan::{Content, Source, decompress};
+use super::scan::{Content, LedPartition, decompress};
 
 const BATCH_BYTES_MAX: usize = 1 << 20;
 const PRODUCE_VERSION: i16 = 13;
@@ -36,7 +36,7 @@ type ProduceError = (ErrorCode, Option<String>);
 #[derive(Clone)]
 struct BatchParams {
     group: String,
-    source: Source,
+    source: LedPartition,
     letters: Vec<DeadLetters>,
     /// The batch covers no offset from here on.
     end: i64,
@@ -52,7 +52,7 @@ impl ShareService {
     pub(super) async fn write_dead_letters(
         &self,
         group: &str,
-        source: &Source,
+        source: &LedPartition,
         letters: &[DeadLetters],
     ) -> Result<i64, (String, String)> {
         let metadata = &self.groups.runtime.metadata;

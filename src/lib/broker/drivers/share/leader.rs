@@ -23,7 +23,7 @@ use crate::protocol::api::k30004_share_state::{PartitionState, StateOperation};
 use crate::types::{Clock as _, GroupId, LeaderEpoch, Offset, Tick, WallMs, backoff};
 
 use super::ShareService;
-use super::scan::Source;
+use super::scan::LedPartition;
 
 /// How often the task checks that its state epoch is still valid, and expires locks that no request
 /// has noticed.
@@ -314,7 +314,7 @@ impl ShareLeader {
     async fn write_dead_letters(&self, service: &ShareService) -> Infallible {
         let group = &self.key.0;
         let runtime = &service.groups.runtime;
-        let source = Source { partition: self.partition.clone(), epoch: self.epoch };
+        let source = LedPartition { partition: self.partition.clone(), epoch: self.epoch };
         let mut retries: u32 = 0;
         let mut warn_at = None;
         loop {

@@ -15,7 +15,7 @@ use crate::types::{BrokerId, PartitionIndex};
 
 use super::ShareService;
 use super::remote::OPERATIONS_PER_REQUEST_MAX;
-use super::scan::Source;
+use super::scan::LedPartition;
 
 /// How often a coordinator looks for dead letters that a new leader has not loaded.
 const RESUME_INTERVAL: Duration = Duration::from_secs(2);
@@ -116,11 +116,11 @@ impl ShareService {
     }
 
     /// Returns the partition of a report, if this node leads it.
-    fn source_of(&self, report: &StateReport) -> Option<Source> {
+    fn source_of(&self, report: &StateReport) -> Option<LedPartition> {
         let table = self.groups.runtime.partitions.table();
         let partition = table.topic_by_id(report.topic_id)?.partition(report.partition)?.clone();
         let epoch = partition.offsets(None).ok()?.leader_epoch;
-        Some(Source { partition, epoch })
+        Some(LedPartition { partition, epoch })
     }
 
     /// Returns the counts of the leaders that respond. klog 0.1.1 returns none.

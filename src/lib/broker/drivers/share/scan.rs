@@ -14,12 +14,12 @@ use crate::types::limits::UNCOMPRESSED_BYTES_MAX;
 
 /// How many bytes of aborted batches one read can skip.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// Limits the work of [`Source::count_empty`].
+/// Limits the work of [`LedPartition::count_empty`].
 const READS_MAX: usize = 1_000;
 
 /// A partition that this node leads in `epoch`.
 #[derive(Clone)]
-pub struct Source {
+pub struct LedPartition {
     pub partition: Arc<Partition>,
     pub epoch: LeaderEpoch,
 }
@@ -35,7 +35,7 @@ pub enum Content {
     Batch(FileSlice),
 }
 
-impl Source {
+impl LedPartition {
     /// Returns what the first of `offsets` holds, and the offset at which that ends. Returns `None`
     /// if a consumer cannot read it yet.
     pub fn content(

@@ -31,7 +31,7 @@ pub struct FlushJob {
 }
 
 /// Something that a flush syncs.
-enum Target<'a> {
+enum SyncItem<'a> {
     Log(Offset, &'a LogFile),
     File(&'a Path),
     Dir(&'a Path),
@@ -97,30 +97,30 @@ impl FlushJob {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let logs = self.logs.iter().map(|(base, log)| Target::Log(*base, log));
+        let logs = self.logs.iter().map(|(base, log)| SyncItem::Log(*base, log));
         let files = self
             .other_files
             .iter()
             .filter(|path| !matches!(path.try_exists(), Ok(false)))
-            .map(|it| Target::File(it));
+            .map(|it| SyncItem::File(it));
         let targets =
-            Vec::from_iter(logs.chain(files).chain(self.dirs.iter().map(|it| Target::Dir(it))));
+            Vec::from_iter(logs.chain(files).chain(self.dirs.iter().map(|it| SyncItem::Dir(it))));
         match self.scope {
             FlushScope::All => host::disk::together(&targets, |target| self.sync_one(target)),
             FlushScope::Closed => targets.iter().try_for_each(|target| self.sync_one(target)),
         }
     }
 
-    fn sync_one(&self, target: &Target<'_>) -> io::Result<()> {
+    fn sync_one(&self, target: &SyncItem<'_>) -> io::Result<()> {
         match *target {
-            Target::Log(base, log) if self.scope == FlushScope::Closed => {
+            SyncItem::Log(base, log) if self.scope == FlushScope::Closed => {
                 // The sync below reports any error.
                 let _ = write_back_gently(&FileKind::Log.path(&self.dir, base));
                 if log.is_deleted() { Ok(()) } else { log.sync() }
             }
-            Target::Log(_, log) => log.sync(),
-            Target::File(path) => sync_file(path),
-            Target::Dir(path) => sync_dir(path),
+            SyncItem::Log(_, log) => log.sync(),
+            SyncItem::File(path) => sync_file(path),
+            SyncItem::Dir(path) => sync_dir(path),
         }
     }
 }

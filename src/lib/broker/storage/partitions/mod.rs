@@ -31,7 +31,7 @@ use crate::broker::partition::{active_brokers, assignment_of};
 use crate::broker::replica::{LogOffsets, Replica, ReplicaConfig};
 use crate::broker::runtime::lock::{MutexExt as _, poisoned};
 use crate::broker::runtime::pool::cores_count;
-use crate::broker::runtime::supervisor::Job;
+use crate::broker::runtime::supervisor::BackgroundJob;
 use crate::broker::telemetry::notices::{FileOperation, LogOperation, Notices};
 use crate::broker::telemetry::watchdog::Watchdog;
 use crate::config::{BrokerConfig, Layers, Settings, TopicConfig};
@@ -243,7 +243,7 @@ impl Partitions {
         &self,
         name: &'static str,
         job: impl FnOnce(&Partitions) -> T + Send + 'static,
-    ) -> Job<T> {
+    ) -> BackgroundJob<T> {
         let partitions = self.clone();
         self.faults().supervisor().spawn_blocking(name, move || job(&partitions))
     }

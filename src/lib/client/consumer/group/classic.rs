@@ -14,7 +14,7 @@ use super::assignor::{MemberSubscription, assign, user_data};
 use super::member::{Member, Subscribed};
 use super::{Interrupt, Protocol};
 use crate::client::consumer::millis;
-use crate::client::{Assignor, ClientError, ConnectionSlot, Target, Topics};
+use crate::client::{Assignor, ClientError, ConnectionSlot, Recipient, Topics};
 use crate::host::{self, Instant};
 use crate::protocol::api::Request;
 use crate::protocol::api::k03_metadata::MetadataRequest;
@@ -330,7 +330,9 @@ impl ClassicProtocol {
         loop {
             tokio::time::sleep(shared.config.heartbeat_interval).await;
             let sent_at = Instant::now();
-            if let Err(error) = client.request(Target::Broker(coordinator), &request).send().await {
+            if let Err(error) =
+                client.request(Recipient::Broker(coordinator), &request).send().await
+            {
                 client.mark_unresponsive(coordinator);
                 return error;
             }
@@ -358,7 +360,7 @@ impl ClassicProtocol {
         let timeout = shared.config.session_timeout * 2 / 3;
         let sent_at = Instant::now();
         let response = client
-            .request(Target::Broker(coordinator), &request)
+            .request(Recipient::Broker(coordinator), &request)
             .timeout(timeout, "session.timeout.ms")
             .send()
             .await?;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::member::{Member, Subscribed};
 use super::{Interrupt, Protocol, is_fenced, random_member_id};
 use crate::client::consumer::millis;
-use crate::client::{ClientError, ConnectionClass, Target};
+use crate::client::{ClientError, ConnectionClass, Recipient};
 use crate::host::Instant;
 use crate::protocol::api::k68_consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, RequestTopicPartition,
@@ -243,7 +243,7 @@ impl ConsumerProtocol {
         }
 
         let call = client
-            .request(Target::Broker(coordinator), &request)
+            .request(Recipient::Broker(coordinator), &request)
             .timeout(self.timeout(), "group.consumer.heartbeat.interval.ms");
         let sent_at = Instant::now();
         let response = call.send().await?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::Shared;
 use crate::client::consumer::group::{Interrupt, Protocol, is_fenced};
-use crate::client::{ClientError, CoordinatorKey, ErrorCode, Target};
+use crate::client::{ClientError, CoordinatorKey, ErrorCode, Recipient};
 use crate::protocol::api::k76_share_group_heartbeat::ShareGroupHeartbeatRequest;
 use crate::types::backoff::Backoff;
 
@@ -87,7 +87,7 @@ impl ShareProtocol {
         };
         let key = CoordinatorKey::group(group);
         let response = client
-            .request(Target::Coordinator(&key), &request)
+            .request(Recipient::Coordinator(&key), &request)
             .retry(|response| response.error_code)
             .send()
             .await?;

@@ -16,7 +16,7 @@ use super::batch::{Batch, Identity};
 use super::send_state::PartitionSendState;
 use super::transaction::{Admission, Transactions};
 use crate::client::connection::Connection;
-use crate::client::{Acks, Client, ClientError, Codec, ConnectionClass, Target, Topics, lock};
+use crate::client::{Acks, Client, ClientError, Codec, ConnectionClass, Recipient, Topics, lock};
 use crate::host::{self, Instant, JoinSet};
 use crate::protocol::api::k00_produce::{
     ProduceRequest, ProduceResponse, RequestPartitionData, RequestTopicData, ZSTD_VERSION,
@@ -339,7 +339,7 @@ impl Sender {
                 ..InitProducerIdRequest::default()
             };
             let call = client
-                .request(Target::Any, &request)
+                .request(Recipient::Any, &request)
                 .class(ConnectionClass::Produce)
                 .retry(|response| response.error_code);
             let result = call.send().await;

@@ -57,12 +57,12 @@ struct Letter {
     value_hash: Option<u64>,
     /// The original's offset in this partition.
     original: Option<Offset>,
-    source: Option<Source>,
+    source: Option<OriginalPosition>,
 }
 
 /// Where a dead letter's original is, in any topic.
 #[derive(Clone, Copy, Debug)]
-struct Source {
+struct OriginalPosition {
     /// The hash of the topic and the partition.
     partition_hash: u64,
     offset: Offset,
@@ -91,7 +91,7 @@ impl NewerState {
             .offset
             .and_then(number)
             .and_then(Offset::new)
-            .map(|offset| Source { partition_hash, offset });
+            .map(|offset| OriginalPosition { partition_hash, offset });
         let key = self
             .partitions
             .entry(tp)

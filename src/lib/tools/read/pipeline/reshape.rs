@@ -27,7 +27,7 @@ pub struct Map {
 }
 
 /// The key or the value of the record that is edited.
-struct Source<'a, 'r> {
+struct OriginalPart<'a, 'r> {
     record: &'a RecordView<'r>,
     decoder: &'a PartDecoder,
     /// What the expression saw.
@@ -122,7 +122,7 @@ impl Map {
 
         let scalars = if decoder.has_marks() { Scalars::Marked } else { Scalars::Edited };
         let [decoded_key, decoded_value] = decoder.decoded(needs);
-        let key = Source {
+        let key = OriginalPart {
             record,
             decoder: &decoder.key,
             text: view.key,
@@ -130,7 +130,7 @@ impl Map {
             target: self.key_schema.as_ref(),
             scalars,
         };
-        let value = Source {
+        let value = OriginalPart {
             record,
             decoder: &decoder.value,
             text: view.value,
@@ -173,8 +173,8 @@ pub(super) fn show<'v, 'e: 'v>(
 fn build<'r>(
     record: &RecordView<'r>,
     edit: EditedRecord,
-    key: &Source<'_, 'r>,
-    value: &Source<'_, 'r>,
+    key: &OriginalPart<'_, 'r>,
+    value: &OriginalPart<'_, 'r>,
 ) -> Result<InputRecord<'r>, PipelineError> {
     let mut built = Map::unchanged(record);
     if let Some(headers) = edit.headers {
@@ -191,7 +191,7 @@ fn build<'r>(
     Ok(built)
 }
 
-impl<'r> Source<'_, 'r> {
+impl<'r> OriginalPart<'_, 'r> {
     /// Returns the bytes to write, and makes the schema id in `headers` agree with them.
     fn encode(
         &self,

@@ -33,7 +33,7 @@ use crate::tools::read::OwnedRecord;
 use crate::tools::{Silent, ToolErrorKind};
 use crate::types::{CollectMap as _, Offset, TopicName};
 pub use error::ScanError;
-use sandbox::{Evaluated, Job, Outcome, Sandbox};
+use sandbox::{Evaluated, Outcome, Sandbox, WorkerParams};
 pub use sandbox::{JQ_WORKER_NAME, run_jq_worker};
 
 type Result<T> = std::result::Result<T, ScanError>;
@@ -177,7 +177,7 @@ impl Scanner {
             }
             Search::Key(key) => pipeline.selection.key = Some(KeyFilter::new(key)),
             Search::Where(code) | Search::Jq(code) => {
-                let job = Job {
+                let job = WorkerParams {
                     code: code.clone(),
                     is_condition: matches!(search, Search::Where(_)),
                     on_error,

@@ -1,7 +1,7 @@
 //! Runs a jq expression in a child process with an empty environment and limits on memory, time and
 //! output.
 //!
-//! Both directions carry frames with a big-endian `u32` length. The first request is a [`Job`], and
+//! Both directions carry frames with a big-endian `u32` length. The first request is a [`WorkerParams`], and
 //! its response is the expression's [`Needs`] or an error message. Each further request is a batch
 //! of records, and its response has an [`Evaluated`] for each. All but the records are JSON.
 
@@ -41,7 +41,7 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The job of a worker.
 #[derive(Serialize, Deserialize)]
-pub struct Job {
+pub struct WorkerParams {
     pub code: String,
     /// Whether the expression only selects.
     pub is_condition: bool,
@@ -107,7 +107,7 @@ pub struct Sandbox(Child);
 impl Sandbox {
     /// Starts a worker, and returns what it needs decoded. The worker also compiles the expression,
     /// so that it sees no environment.
-    pub async fn start(program: &Path, job: &Job) -> Result<(Sandbox, Needs), ScanError> {
+    pub async fn start(program: &Path, job: &WorkerParams) -> Result<(Sandbox, Needs), ScanError> {
         let mut command = Command::new(program);
         command.arg0(JQ_WORKER_NAME).env_clear().kill_on_drop(true);
         let child =
@@ -164,7 +164,7 @@ pub fn run_jq_worker() -> io::Result<()> {
     {
         sys::lower_limit(resource, limit)?;
     }
-    let job: Job = serde_json::from_slice(&read_frame()?)?;
+    let job: WorkerParams = serde_json::from_slice(&read_frame()?)?;
     let parsed = Expression::parse(EXPRESSION_NAME, &job.code, job.on_error);
     let needs = match &parsed {
         Ok(expression) if job.is_condition => Ok(expression.condition_needs()),

@@ -16,10 +16,10 @@ use super::runner::{Outcome, Runner, Running};
 pub struct Jobs<'a> {
     pub runner: &'a Runner<'a>,
     tasks: JoinSet<(TopicPartition, JobResult)>,
-    running: BTreeMap<TopicPartition, Job>,
+    running: BTreeMap<TopicPartition, RunningJob>,
 }
 
-struct Job {
+struct RunningJob {
     task: AbortHandle,
     /// `None` for a dead letter.
     tree: Option<ProcessTree>,
@@ -59,7 +59,7 @@ impl<'a> Jobs<'a> {
         let Running { tree, outcome } = self.runner.spawn(invocation, records)?;
         let own_tp = tp.clone();
         let task = self.tasks.spawn(async move { (own_tp, JobResult::Command(outcome.await)) });
-        self.running.insert(tp.clone(), Job { task, tree: Some(tree) });
+        self.running.insert(tp.clone(), RunningJob { task, tree: Some(tree) });
         Ok(())
     }
 
@@ -70,7 +70,7 @@ impl<'a> Jobs<'a> {
     ) {
         let own_tp = tp.clone();
         let task = self.tasks.spawn(async move { (own_tp, JobResult::DeadLetter(write.await)) });
-        self.running.insert(tp.clone(), Job { task, tree: None });
+        self.running.insert(tp.clone(), RunningJob { task, tree: None });
     }
 
     /// Waits for a task to end. Returns `None` at once if there is none. Cancel safe.
@@ -98,7 +98,7 @@ impl<'a> Jobs<'a> {
     /// Kills the partition's command, or stops waiting for its dead letter. Returns whether a
     /// command was running.
     pub fn kill(&mut self, tp: &TopicPartition) -> bool {
-        let Some(Job { tree: Some(tree), .. }) = self.running.remove(tp) else {
+        let Some(RunningJob { tree: Some(tree), .. }) = self.running.remove(tp) else {
             return false;
         };
         self.runner.children.kill(tree);

@@ -116,7 +116,7 @@ struct Workers<'a> {
     printer: Printer<'a>,
     running: JoinSet<FinishedCommand>,
     /// The jobs in `running` whose commands were not killed.
-    jobs: Vec<(ProcessTree, Job)>,
+    jobs: Vec<(ProcessTree, QueuedCommand)>,
     /// The commands that got Ctrl-C. Their status does not show that they have processed the
     /// record, because many programs handle SIGINT by exiting with 0.
     interrupted: Vec<ProcessTree>,
@@ -128,7 +128,7 @@ struct Workers<'a> {
     error: Option<anyhow::Error>,
 }
 
-struct Job {
+struct QueuedCommand {
     tp: TopicPartition,
     delivery: ShareDelivery,
     invocation: Invocation,
@@ -142,12 +142,12 @@ struct FinishedCommand {
 /// A failed record keeps its lock and its slot for a while. Otherwise a short outage would use up
 /// the attempts of the whole backlog.
 struct DelayedRetry {
-    job: Job,
+    job: QueuedCommand,
     since: Instant,
     delay: Duration,
 }
 
-impl Job {
+impl QueuedCommand {
     fn describe(&self) -> String {
         format!("{}, offset {}", self.tp, self.delivery.offset())
     }
@@ -194,7 +194,7 @@ impl Workers<'_> {
         let view = RecordView::of(fetched, record, &headers);
         let delivery_count = delivery.count().unsigned_abs().into();
         let invocation = Invocation::for_record(&view, delivery_count, input);
-        let job = Job { tp: fetched.tp().clone(), delivery, invocation };
+        let job = QueuedCommand { tp: fetched.tp().clone(), delivery, invocation };
         if queue.is_lost(delivery) {
             job.abandon(queue, "did not start");
             return Ok(());
@@ -202,7 +202,7 @@ impl Workers<'_> {
         self.spawn(job)
     }
 
-    fn spawn(&mut self, job: Job) -> anyhow::Result<()> {
+    fn spawn(&mut self, job: QueuedCommand) -> anyhow::Result<()> {
         let Running { tree, outcome } = self.runner.spawn(&job.invocation, job.describe())?;
         self.running.spawn(async move { FinishedCommand { tree, outcome: outcome.await } });
         self.jobs.push((tree, job));

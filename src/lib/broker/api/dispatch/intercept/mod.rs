@@ -16,7 +16,8 @@ use crate::broker::api::reply::{Close, Reply, Responder, Resume};
 use crate::broker::coordinator::share::SessionKey;
 use crate::broker::fault::store::StoredFault;
 use crate::broker::fault::{
-    Action, Filter, InjectedErrors, LAUNCHER_CLIENT_ID, Layout, NodeView, Target, Walk, layout_of,
+    Action, Filter, InjectedErrors, LAUNCHER_CLIENT_ID, Layout, NodeView, RequestPart, Walk,
+    layout_of,
 };
 use crate::broker::state::fetch_sessions::TopicRef;
 use crate::broker::state::interceptor::{Rules, Trace};
@@ -42,7 +43,7 @@ pub struct Interception {
     header: Bytes,
     body: Bytes,
     received_at: Instant,
-    targets: Vec<Target>,
+    targets: Vec<RequestPart>,
     fired: Vec<Arc<StoredFault>>,
     /// The newest fault that has seen the request.
     newest_seen_id: u64,
@@ -103,7 +104,7 @@ impl Interception {
             header: frame.slice(..header_len),
             body: frame.slice(header_len..),
             received_at: Instant::now(),
-            targets: vec![Target::default()],
+            targets: vec![RequestPart::default()],
             fired: Vec::new(),
             newest_seen_id: 0,
             errors: InjectedErrors::default(),
@@ -148,11 +149,11 @@ impl Interception {
     /// Fires a fault if it matches and its count allows.
     fn try_fault(&mut self, stored: &Arc<StoredFault>) {
         let action = stored.fault.action;
-        let is_hit = |target: &&Target| {
+        let is_hit = |target: &&RequestPart| {
             stored.fault.filter.matches(target)
                 && !(action.is_exclusive() && self.is_decided(target))
         };
-        let targets: Vec<Target> = self.targets.iter().filter(is_hit).cloned().collect();
+        let targets: Vec<RequestPart> = self.targets.iter().filter(is_hit).cloned().collect();
         if targets.is_empty() || self.has_fired(Action::Disconnect) {
             return;
         }
@@ -179,7 +180,7 @@ impl Interception {
     }
 
     /// Returns whether an older fault has decided the outcome of a target.
-    fn is_decided(&self, target: &Target) -> bool {
+    fn is_decided(&self, target: &RequestPart) -> bool {
         let mut faults = self.fired.iter().map(|stored| &stored.fault);
         faults.any(|fault| fault.action.is_exclusive() && fault.filter.matches(target))
     }
@@ -351,7 +352,7 @@ impl Interception {
         is_routine && self.fired.is_empty() && self.result.is_none_or(|code| !code.is_error())
     }
 
-    fn names(&self, name_of: fn(&Target) -> Option<&str>) -> Vec<String> {
+    fn names(&self, name_of: fn(&RequestPart) -> Option<&str>) -> Vec<String> {
         let mut names = Vec::new();
         for name in self.targets.iter().filter_map(name_of) {
             if names.len() < NAMES_MAX && !names.contains(&name) {

@@ -7,7 +7,7 @@ use crate::types::BrokerId;
 
 /// The destination of a request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Target<'a> {
+pub(crate) enum Recipient<'a> {
     /// The first known broker or bootstrap server that responds.
     Any,
     /// The first bootstrap server that responds.
