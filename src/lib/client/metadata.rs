@@ -7,8 +7,7 @@ use super::error::ClientError;
 use crate::protocol::api::k03_metadata::{MetadataResponse, ResponsePartition, ResponseTopic};
 use crate::protocol::error::ErrorCode;
 use crate::types::{
-    BrokerId, LeaderEpoch, OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid,
-    join_host_port,
+    BrokerId, LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition, Uuid, join_host_port,
 };
 
 /// A broker and its advertised address.
@@ -263,7 +262,7 @@ fn topic_from_wire(name: TopicName, topic: ResponseTopic) -> TopicInfo {
         topic.partitions.into_iter().filter_map(partition_from_wire).collect();
     let end = i32::try_from(partitions.len()).unwrap_or(i32::MAX).saturating_add(MISSING_MAX);
     partitions.retain(|partition| partition.index.get() < end);
-    partitions.order_by_key(|partition| partition.index);
+    partitions.sort_by_key(|partition| partition.index);
     partitions.dedup_by_key(|partition| partition.index);
 
     let is_missing = |number: &i32| {
@@ -278,7 +277,7 @@ fn topic_from_wire(name: TopicName, topic: ResponseTopic) -> TopicInfo {
         ..ResponsePartition::default()
     };
     partitions.extend(missing.into_iter().map(leaderless).filter_map(partition_from_wire));
-    partitions.order_by_key(|partition| partition.index);
+    partitions.sort_by_key(|partition| partition.index);
     let id = Some(topic.topic_id).filter(|id| *id != Uuid::ZERO);
     TopicInfo { name, id, internal: topic.is_internal, partitions }
 }

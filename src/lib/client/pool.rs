@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::{Boxed, Client, ClientError, ConnectFailure, Connection, Shared, lock, with_port};
 use crate::host::{Instant, JoinSet};
 use crate::net::dial::ATTEMPT_DELAY;
-use crate::types::{BrokerId, OrderBy as _};
+use crate::types::BrokerId;
 
 /// Brokers can advertise any number of addresses over time.
 const REACHED_MAX: usize = 256;
@@ -149,7 +149,7 @@ impl Client {
             self.rotated(self.cluster().brokers.keys().copied().map(Endpoint::Broker).collect());
         endpoints.extend(self.bootstrap_endpoints());
         let unresponsive = lock(&self.shared.unresponsive);
-        endpoints.order_by_key(|endpoint| unresponsive.contains(endpoint));
+        endpoints.sort_by_key(|endpoint| unresponsive.contains(endpoint));
         endpoints
     }
 

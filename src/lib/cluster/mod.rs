@@ -87,7 +87,7 @@ pub(crate) use store::staging::StagedData;
 pub use store::state::{ClusterState, DesiredState, NodeState, State};
 pub use system::process::Process;
 
-use crate::types::{BrokerId, OrderBy as _};
+use crate::types::BrokerId;
 use lifecycle::start::{self, PreviousState, StartGuard};
 use store::home::ClusterLock;
 use store::{data_dir, recovery};
@@ -510,7 +510,7 @@ async fn terminate_all(processes: Vec<(BrokerId, Process)>) -> Vec<Stopped> {
         });
     }
     let mut stopped = stopping.join_all().await;
-    stopped.order_by_key(|stopped| stopped.id);
+    stopped.sort_by_key(|stopped| stopped.id);
     stopped
 }
 

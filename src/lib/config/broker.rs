@@ -8,7 +8,7 @@ use super::layers::Layers;
 use super::reader::ConfigReader;
 use super::value::{Value, address_counts};
 use super::{ConfigError, Settings, TopicConfig};
-use crate::types::{CollectMap as _, host_addresses, limits};
+use crate::types::{host_addresses, limits};
 
 /// The defaults that differ from Kafka's. They are applied as static configs.
 ///
@@ -371,7 +371,7 @@ impl BrokerConfig {
             connections_per_address: address_counts(&connection_overrides)
                 .unwrap_or_default()
                 .into_iter()
-                .collect_map(),
+                .collect(),
             connections_per_s_max: u32::try_from(reader.number("max.connection.creation.rate"))
                 .ok()
                 .filter(|rate| *rate < i32::MAX.unsigned_abs()),

@@ -17,7 +17,7 @@ use crate::tools::admin::health::{BrokerState, probe_brokers};
 use crate::tools::admin::lag::{LagSnapshot, TotalLag};
 use crate::tools::admin::lag_age::LagAges;
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
-use crate::types::{BrokerId, CollectMap as _, Offset, TopicName, TopicPartition};
+use crate::types::{BrokerId, Offset, TopicName, TopicPartition};
 
 /// A broker that does not respond within this time is shown as unreachable.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -261,7 +261,7 @@ impl Sampler {
                 .brokers
                 .iter()
                 .map(|(id, broker)| (*id, broker.address.clone()))
-                .collect_map(),
+                .collect(),
             ..Sample::default()
         };
 
@@ -440,11 +440,8 @@ async fn lags(
             lag_age_ms: ages
                 .as_ref()
                 .and_then(|ages| ages.highest(&description.committed, lag, &lags)),
-            committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect_map(),
+            committed: counted.map(|(tp, committed)| (tp.clone(), committed.offset)).collect(),
         }
     };
-    Ok(groups
-        .iter()
-        .map(|(name, description)| (name.clone(), to_sample(description)))
-        .collect_map())
+    Ok(groups.iter().map(|(name, description)| (name.clone(), to_sample(description))).collect())
 }

@@ -688,7 +688,6 @@ pub mod tools;
 
 pub mod types {
     pub use crate::types::address::{is_loopback, join_host_port, split_host_port};
-    pub use crate::types::collections::{CollectMap, OrderBy};
     pub use crate::types::sanitize::{shown_key, visible};
     pub use crate::types::time::Clock;
 

@@ -13,7 +13,6 @@ use rustix::net::{AddressFamily, SocketType, sockopt};
 
 use super::{bridges, sys};
 use crate::host::net::{self, TcpStream};
-use crate::types::OrderBy as _;
 
 /// How many ports the system may offer for port 0 before one that is in use on `[::1]` is accepted.
 const FREE_PORT_ATTEMPTS_MAX: usize = 8;
@@ -34,7 +33,7 @@ pub struct Ipv6LoopbackInUse {
 /// `localhost`.
 pub fn bind_listener(addresses: impl ToSocketAddrs) -> io::Result<TcpListener> {
     let mut addresses: Vec<SocketAddr> = addresses.to_socket_addrs()?.collect();
-    addresses.order_by_key(|address| address.ip() != Ipv4Addr::LOCALHOST);
+    addresses.sort_by_key(|address| address.ip() != Ipv4Addr::LOCALHOST);
     let mut last_error =
         io::Error::new(io::ErrorKind::InvalidInput, "the host name has no address");
     for address in addresses {

@@ -12,7 +12,7 @@ use super::offsets::{self, Watermarks};
 use super::{Reporter, ToolError, ToolErrorKind};
 use crate::client::{Client, ClientError, Isolation, concurrently};
 use crate::records::offset_expr::OffsetExpr;
-use crate::types::{BrokerId, CollectMap as _, Offset, TopicName, TopicPartition};
+use crate::types::{BrokerId, Offset, TopicName, TopicPartition};
 
 /// A longer wait is reported.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ pub(super) async fn fetch(client: &Client, watermarks: &Watermarks) -> Result<En
 
     let admin = client.admin();
     let requests = led.iter().map(|(leader, tps)| admin.replica_log_ends(*leader, tps));
-    let mut ends = watermarks.end_offsets().collect_map();
+    let mut ends: BTreeMap<_, _> = watermarks.end_offsets().collect();
     for response in concurrently(requests).await {
         for (tp, log_end) in response? {
             ends.entry(tp).and_modify(|end| *end = log_end.max(*end));
@@ -58,7 +58,7 @@ pub async fn wait_until_readable(
     let started = Instant::now();
     let isolation = client.config().consumer.isolation;
     let mut awaited: BTreeMap<TopicPartition, Option<Offset>> =
-        tps.iter().map(|tp| (tp.clone(), None)).collect_map();
+        tps.iter().map(|tp| (tp.clone(), None)).collect();
     let mut wait = Wait::new(timeout);
     loop {
         let tps: Vec<TopicPartition> = awaited.keys().cloned().collect();
@@ -84,7 +84,7 @@ pub async fn wait_until_readable(
         let Some(first) = hidden.first() else { return Ok(BTreeMap::new()) };
         if wait.check(first, started.elapsed(), reporter).is_err() {
             let errors = hidden.iter().rev().map(|it| (it.tp.topic.clone(), it.error(timeout)));
-            return Ok(errors.collect_map());
+            return Ok(errors.collect());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -10,7 +10,6 @@ pub(crate) mod persistent;
 pub(crate) mod text;
 
 pub(crate) mod address;
-pub(crate) mod collections;
 mod fetch_order;
 mod ids;
 mod offsets;
@@ -26,7 +25,6 @@ pub(crate) mod script;
 pub use address::HostPort;
 pub(crate) use address::{host_addresses, host_identity, with_brackets, without_brackets};
 pub(crate) use address::{is_loopback, join_host_port, split_host_port};
-pub(crate) use collections::{CollectMap, OrderBy};
 pub(crate) use fetch_order::FetchOrder;
 pub(crate) use ids::BrokerEpoch;
 pub use ids::{

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{BrokerId, CollectMap as _};
+use super::BrokerId;
 
 /// A broker that can host replicas.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ impl<'a> Placement<'a> {
         let nodes = hosts.map(|host| {
             (host.id, Load { rack: host.rack, is_active: host.is_active, ..Load::default() })
         });
-        let mut placement = Placement { nodes: nodes.collect_map() };
+        let mut placement = Placement { nodes: nodes.collect() };
         for replicas in partitions {
             placement.count(replicas, 1);
         }

@@ -11,7 +11,6 @@ use klog::internal::tools::admin::retention::LossCheck;
 use klog::internal::tools::admin::topic_config::{
     Configs, DESCRIBE_TIMEOUT, effective, is_set_by, lowered_default, overrides,
 };
-use klog::internal::types::CollectMap as _;
 use klog::types::BrokerId;
 use serde::Serialize;
 
@@ -448,7 +447,7 @@ fn fetch_configs(
         .into_iter()
         .zip(results)
         .filter_map(|(resource, entries)| Some((resource.name, entries?)))
-        .collect_map()
+        .collect()
 }
 
 /// Returns the topic defaults that would retain less on a broker, with their new values.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use klog::client::{ClientConfig, PROPERTIES, Property};
 use klog::internal::registry::{ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY};
-use klog::internal::types::CollectMap as _;
 use serde::Serialize;
 
 use crate::args;
@@ -208,7 +207,7 @@ fn list(_: NoArgs, ctx: &Context) -> anyhow::Result<()> {
                 if is_secret(key, value) { "…".to_owned() } else { value.clone() },
             )
         };
-        let properties = profile.properties.iter().map(display).collect_map();
+        let properties: BTreeMap<_, _> = profile.properties.iter().map(display).collect();
         report.add(ProfileRow {
             name,
             brokers: &profile.brokers,

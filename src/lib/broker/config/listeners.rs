@@ -2,7 +2,7 @@
 
 use crate::config::{self, JAAS, Settings, items_of};
 use crate::security::{DeclaredUsers, PLAIN_MODULE};
-use crate::types::{CollectMap as _, HostPort};
+use crate::types::HostPort;
 
 use super::ServerConfig;
 use super::inter_broker::{LISTENER_KEYS, PROTOCOL, TLS_MODE, TlsMode, is_plaintext_by_omission};
@@ -304,7 +304,7 @@ pub fn listener_settings(settings: &Settings, name: &str) -> Settings {
         let (of, plain) = config::of_listener(key)?;
         matches_listener(of, name).then(|| (plain.to_owned(), value.clone()))
     });
-    settings.clone().into_iter().chain(own).collect_map()
+    settings.clone().into_iter().chain(own).collect()
 }
 
 fn inter_broker_listeners(settings: &Settings) -> impl Iterator<Item = &str> {

@@ -12,7 +12,6 @@ use imbl::OrdMap;
 use crate::security::{
     Acl, AclFilter, Acls, Credential, Mechanism, Quota, QuotaEntity, QuotaKey, Quotas,
 };
-use crate::types::CollectMap as _;
 use crate::types::limits::{ACLS_REPEATED_MAX, SALT_BYTES_MAX};
 use crate::types::persistent::update_or_remove;
 
@@ -241,7 +240,7 @@ pub struct QuotaChange {
 pub(super) fn quotas(image: &ClusterImage, changes: &[QuotaChange], records: &mut Vec<Record>) {
     for QuotaChange { entity, limits } in changes {
         let current = image.access().quotas.get(entity);
-        let limits: BTreeMap<QuotaKey, Option<Quota>> = limits.iter().copied().collect_map();
+        let limits: BTreeMap<QuotaKey, Option<Quota>> = limits.iter().copied().collect();
         let changed = limits
             .into_iter()
             .filter(|(key, quota)| current.and_then(|current| current.get(key)).copied() != *quota);

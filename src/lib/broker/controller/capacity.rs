@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::cordon;
-use crate::types::{BrokerId, CollectMap as _, TopicName};
+use crate::types::{BrokerId, TopicName};
 
 use super::command::Resource;
 use super::error::ControllerError;
@@ -32,9 +32,9 @@ impl Capacity {
             .replica_limits
             .iter()
             .filter(|(id, _)| image.broker(**id).is_some());
-        let mut brokers = limits
+        let mut brokers: BTreeMap<_, _> = limits
             .map(|(id, limit)| (*id, Usage { limit: *limit, existing: 0, added: 0 }))
-            .collect_map();
+            .collect();
 
         for (replicas, partitions_count) in image.replica_lists() {
             for id in replicas {

@@ -17,9 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::config::{self, Key, Layers, Scope, Settings, Value};
-use crate::types::{
-    BrokerId, CollectMap as _, OrderBy as _, PartitionIndex, TopicId, default_min_isr,
-};
+use crate::types::{BrokerId, PartitionIndex, TopicId, default_min_isr};
 
 use super::command::Resource;
 use super::contacts::Liveness;
@@ -73,7 +71,7 @@ impl<'a> Elector<'a> {
         Elector {
             layers,
             min_in_sync: key("min.insync.replicas"),
-            static_min_isr: image.brokers().map(static_min_isr).collect_map(),
+            static_min_isr: image.brokers().map(static_min_isr).collect(),
             unclean: key("unclean.leader.election.enable"),
             alive: ids_where(|broker| !broker.fenced),
             active: ids_where(Broker::is_active),
@@ -440,7 +438,7 @@ impl<'a> PartitionChange<'a> {
         let last = self.current.isr.iter().chain(left).next();
         let is_last_available =
             last.is_some_and(|last| elector.active.contains(last) && !bare.contains(last));
-        active.order_by_key(|id| {
+        active.sort_by_key(|id| {
             (is_last_available && is_new(*id), emptied.iter().position(|other| other == id))
         });
         active

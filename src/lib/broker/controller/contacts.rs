@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::types::{BrokerId, CollectMap as _, Uuid};
+use crate::types::{BrokerId, Uuid};
 
 use super::image::{Broker, ClusterImage};
 
@@ -39,7 +39,7 @@ impl Contacts {
             incarnation: broker.incarnation,
             is_connected: !broker.fenced,
         };
-        Contacts(image.brokers().map(|broker| (broker.id, contact(broker))).collect_map())
+        Contacts(image.brokers().map(|broker| (broker.id, contact(broker))).collect())
     }
 
     pub(crate) fn liveness(&self, broker: &Broker) -> Liveness {
@@ -63,7 +63,7 @@ impl Contacts {
         changed: &Broker,
     ) -> BTreeMap<BrokerId, Liveness> {
         let mut all: BTreeMap<BrokerId, Liveness> =
-            image.brokers().map(|broker| (broker.id, self.liveness(broker))).collect_map();
+            image.brokers().map(|broker| (broker.id, self.liveness(broker))).collect();
         // Only a broker's own heartbeat makes it active.
         all.insert(
             changed.id,

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::config::{self, BrokerConfig, Layers, Scope, Settings, TopicConfig};
 use crate::types::{
-    BrokerId, DEFAULT_REPLICATION_FACTOR, OrderBy as _, PartitionIndex, Placement, TopicId,
-    TopicName, limits,
+    BrokerId, DEFAULT_REPLICATION_FACTOR, PartitionIndex, Placement, TopicId, TopicName, limits,
 };
 
 use super::capacity::Capacity;
@@ -399,7 +398,7 @@ fn check_assignments(
     }
 
     let mut rows: Vec<&Assignment> = topic.assignments.iter().collect();
-    rows.order_by_key(|row| row.partition);
+    rows.sort_by_key(|row| row.partition);
     if !rows.iter().map(|row| row.partition).eq((0..).take(rows.len())) {
         let why = "partitions should be a consecutive 0-based integer sequence, each named once"
             .to_owned();

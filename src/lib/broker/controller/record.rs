@@ -14,8 +14,7 @@ use crate::security::{
     QuotaEntity, QuotaKey, ResourceKind,
 };
 use crate::types::{
-    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId, TopicId,
-    TopicName, Uuid,
+    BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId, TopicId, TopicName, Uuid,
 };
 
 use super::command::Resource;
@@ -414,7 +413,7 @@ fn broker(body: BrokerBody) -> Result<Record, RecordError> {
             .listeners
             .into_iter()
             .map(|ListenerBody { name, host, port }| (name, (host, port)))
-            .collect_map(),
+            .collect(),
         internal: address(body.internal_host, body.internal_port)?,
         rack: body.rack,
         min_in_sync: u32::try_from(body.min_in_sync).ok().filter(|min| *min > 0),

@@ -8,7 +8,6 @@ use std::ops::ControlFlow;
 use super::Segment;
 use super::scan::{FoundBatch, entries};
 use crate::protocol::records::{BatchHeader, ControlType};
-use crate::types::CollectMap as _;
 
 /// An aborted transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +112,7 @@ impl Transactions {
             return None;
         }
         let firsts: BTreeMap<i64, i64> =
-            listed.iter().map(|listed| (listed.marker, listed.first)).collect_map();
+            listed.iter().map(|listed| (listed.marker, listed.first)).collect();
         let missing = aborted.iter().find(|aborted| {
             firsts.get(&aborted.marker).is_none_or(|first| aborted.first < *first)
         })?;

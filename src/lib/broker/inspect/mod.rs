@@ -22,7 +22,7 @@ use crate::broker::log::{
 };
 pub use crate::broker::log::{DataDir, DataDirError};
 pub use crate::protocol::records::BatchHeader;
-use crate::types::{OrderBy as _, files};
+use crate::types::files;
 pub use corrupt::{Corrupted, corrupt};
 pub use repair::{Repaired, repair, repair_data_dir};
 pub use scan::{FoundBatch, Piece, scan};
@@ -118,7 +118,7 @@ fn list_partitions(path: &Path) -> io::Result<Vec<Partition>> {
             }
         }
     }
-    found.order_by(|a, b| (&a.topic, a.number).cmp(&(&b.topic, b.number)));
+    found.sort_by(|a, b| (&a.topic, a.number).cmp(&(&b.topic, b.number)));
     Ok(found)
 }
 
@@ -245,7 +245,7 @@ fn partition(dir: &Path) -> io::Result<Option<Partition>> {
             segments.push(segment);
         }
     }
-    segments.order_by_key(|segment| segment.base);
+    segments.sort_by_key(|segment| segment.base);
     Ok(Some(Partition {
         name,
         topic,

@@ -13,8 +13,8 @@ use super::verify::{Problem, verify, verify_data_dir};
 use super::{Partition, Segment, base_of};
 use crate::broker::log::{DamageReport, MANIFEST, accept_loss, allow_gaps, empty_batch};
 use crate::os::{replace_file, sync_dir};
+use crate::types::Offset;
 use crate::types::files::{LEADER_EPOCHS, META};
-use crate::types::{Offset, OrderBy as _};
 
 /// One change that a repair made, or would make in a dry run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -275,7 +275,7 @@ fn with_missing(
             }
         }
     }
-    partition.segments.order_by_key(|segment| segment.base);
+    partition.segments.sort_by_key(|segment| segment.base);
     Ok(partition)
 }
 

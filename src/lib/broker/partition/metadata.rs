@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::broker::controller::{BrokerRef, ClusterImage, ControllerError, IsrChange, Partition};
 use crate::broker::replica::{Assignment, IsrResponse};
-use crate::types::{BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, TopicId};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 
 /// An ISR change that a leader requests from the controller. See
 /// [`crate::broker::replica::Effect::ProposeIsr`].
@@ -80,7 +80,7 @@ pub(crate) fn active_brokers(image: &ClusterImage) -> BTreeMap<BrokerId, BrokerE
         .brokers()
         .filter(|broker| broker.is_active())
         .map(|broker| (broker.id, broker.epoch))
-        .collect_map()
+        .collect()
 }
 
 /// Maps a partition's metadata to the assignment of its replicas. `active` comes from
@@ -104,6 +104,6 @@ pub(crate) fn assignment_of(
             .replicas
             .iter()
             .filter_map(|id| Some((*id, *active.get(id)?)))
-            .collect_map(),
+            .collect(),
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::broker::controller::IsrChange;
 use crate::broker::log::{Log, RepairError, RepairStage};
 use crate::os::is_disk_full;
-use crate::types::{BrokerId, OrderBy as _};
+use crate::types::BrokerId;
 
 use super::{Driver, Observer};
 
@@ -52,7 +52,7 @@ impl<O: Observer> Driver<O> {
         let assignment = self.replica.assignment();
         let mut peers: Vec<BrokerId> =
             assignment.replicas.iter().copied().filter(|id| *id != me).collect();
-        peers.order_by_key(|id| (assignment.leader != Some(*id), !assignment.isr.contains(id)));
+        peers.sort_by_key(|id| (assignment.leader != Some(*id), !assignment.isr.contains(id)));
         peers
     }
 

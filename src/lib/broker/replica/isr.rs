@@ -20,7 +20,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::types::{BrokerId, CollectMap as _, Tick};
+use crate::types::{BrokerId, Tick};
 
 use super::{Assignment, Effect, Replica};
 
@@ -240,7 +240,7 @@ impl Replica {
         out.push(Effect::ProposeIsr {
             leader_epoch: assignment.leader_epoch,
             partition_epoch: assignment.partition_epoch,
-            isr: proposal.isr.iter().map(|id| (*id, epoch_of(id))).collect_map(),
+            isr: proposal.isr.iter().map(|id| (*id, epoch_of(id))).collect(),
         });
     }
 }

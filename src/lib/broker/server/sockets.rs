@@ -14,7 +14,7 @@ use crate::broker::error::StartError;
 use crate::os::{
     Acceptor, accept_unpaced, bind_ipv6_loopback, bind_listener, inherited_listener, sys,
 };
-use crate::types::{CollectMap as _, HostPort, OrderBy as _};
+use crate::types::HostPort;
 
 /// The bound listeners of a node.
 pub struct Sockets {
@@ -116,7 +116,7 @@ pub fn reachable(
     let listeners: Vec<_> = config.listeners().into_iter().zip(addresses).map(endpoint).collect();
     BrokerEndpoints {
         advertised: listeners.first().map(|(_, address)| address.clone()),
-        listeners: listeners.into_iter().collect_map(),
+        listeners: listeners.into_iter().collect(),
         internal: Some(
             fixed(named.clone()).unwrap_or_else(|| (host_of(internal), internal.port())),
         ),
@@ -212,7 +212,7 @@ fn tune(socket: &TcpListener) -> io::Result<()> {
 /// 127.0.0.1 could not connect.
 async fn bind_named(address_spec: &str) -> io::Result<TcpListener> {
     let mut addresses: Vec<SocketAddr> = lookup_host(address_spec).await?.collect();
-    addresses.order_by_key(SocketAddr::is_ipv6);
+    addresses.sort_by_key(SocketAddr::is_ipv6);
     bind_listener(&addresses[..])
 }
 

@@ -20,7 +20,6 @@ use crate::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestDeletion, RequestUpsertion,
 };
 use crate::security::{Mechanism, Password, SaslMechanism};
-use crate::types::{CollectMap as _, OrderBy as _};
 
 /// The parameters of a user's SCRAM credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -183,15 +182,12 @@ impl Admin {
         let response = self.client.retry("DescribeClientQuotas", attempt).await?;
 
         let entries = response.entries.unwrap_or_default().into_iter().map(|entry| {
-            let owner = entry
-                .entity
-                .into_iter()
-                .map(|part| (part.entity_type, part.entity_name))
-                .collect_map();
-            (owner, entry.values.into_iter().map(|value| (value.key, value.value)).collect_map())
+            let owner: BTreeMap<_, _> =
+                entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect();
+            (owner, entry.values.into_iter().map(|value| (value.key, value.value)).collect())
         });
         let mut entries: Vec<(QuotaOwner, BTreeMap<String, f64>)> = entries.collect();
-        entries.order_by(|a, b| a.0.cmp(&b.0));
+        entries.sort_by(|a, b| a.0.cmp(&b.0));
         Ok(entries)
     }
 

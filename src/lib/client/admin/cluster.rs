@@ -12,7 +12,7 @@ use crate::host::JoinSet;
 use crate::protocol::api::ApiKey;
 use crate::protocol::api::k35_describe_log_dirs::DescribeLogDirsRequest;
 use crate::protocol::api::k60_describe_cluster::{DescribeClusterRequest, ResponseBroker};
-use crate::types::{BrokerId, OrderBy as _, TopicPartition, join_host_port};
+use crate::types::{BrokerId, TopicPartition, join_host_port};
 
 const CORDON_TIMEOUT: Duration = Duration::from_secs(2);
 /// The first version of DescribeCluster that can list fenced brokers.
@@ -83,7 +83,7 @@ impl Admin {
 
         let mut brokers: Vec<BrokerInfo> =
             response.brokers.into_iter().filter_map(broker_info).collect();
-        brokers.order_by_key(|broker| broker.id);
+        brokers.sort_by_key(|broker| broker.id);
         Ok(ClusterInfo {
             id: response.cluster_id,
             controller: BrokerId::new(response.controller_id),
@@ -166,7 +166,7 @@ impl Admin {
                 }
             }
         }
-        dirs.order_by(|a, b| (a.broker, &a.path).cmp(&(b.broker, &b.path)));
+        dirs.sort_by(|a, b| (a.broker, &a.path).cmp(&(b.broker, &b.path)));
         Ok((dirs, failed))
     }
 
@@ -231,7 +231,7 @@ fn log_dir(
             });
         }
     }
-    partitions.order_by(|a, b| a.tp.cmp(&b.tp));
+    partitions.sort_by(|a, b| a.tp.cmp(&b.tp));
     let non_negative = |bytes: i64| Some(bytes).filter(|bytes| *bytes >= 0);
     LogDirInfo {
         broker,

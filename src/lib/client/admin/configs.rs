@@ -14,7 +14,7 @@ use crate::protocol::api::k44_incremental_alter_configs::{
 };
 use crate::protocol::api::k74_list_config_resources::ListConfigResourcesRequest;
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _};
+use crate::types::BrokerId;
 
 /// The number of topics in one DescribeConfigs request. Each adds about 3 KB to the response.
 const DESCRIBED_TOPICS_MAX: usize = 200;
@@ -331,7 +331,7 @@ impl Change for ResourceChanges {
     /// The resources of a batch have one type, so their names identify them.
     fn results(batch: &[&Self], response: IncrementalAlterConfigsResponse) -> Results<()> {
         let results = response.responses.iter();
-        let by_name = results.map(|it| (it.resource_name.as_str(), it)).collect_map();
+        let by_name: BTreeMap<_, _> = results.map(|it| (it.resource_name.as_str(), it)).collect();
         let result = |(resource, _): &ResourceChanges| {
             let result = by_name.get(resource.name.as_str());
             let result = result.map(|result| (result.error_code, result.error_message.clone()));
@@ -377,7 +377,7 @@ fn described(
             continue;
         };
         let mut entries: Vec<ConfigEntry> = configs.into_iter().map(entry).collect();
-        entries.order_by(|a, b| a.name.cmp(&b.name));
+        entries.sort_by(|a, b| a.name.cmp(&b.name));
         described.push(ClientError::check(|| resource.subject(), code, message).map(|()| entries));
     }
     described

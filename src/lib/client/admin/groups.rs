@@ -32,10 +32,7 @@ use crate::protocol::api::k69_consumer_group_describe::{
 };
 use crate::protocol::consumer_protocol::{Subscription, decode_assignment};
 use crate::protocol::error::ErrorCode;
-use crate::types::{
-    BrokerId, CollectMap as _, LeaderEpoch, Offset, OrderBy as _, TopicId, TopicName,
-    TopicPartition, WallMs,
-};
+use crate::types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
 
 /// The state of a group that may have members, if the broker cannot describe them.
 const UNKNOWN_STATE: &str = "Unknown";
@@ -279,8 +276,7 @@ impl Admin {
             None => TOPIC_NAME_VERSION_MAX,
         };
         let key = CoordinatorKey::group(group);
-        let change =
-            OffsetsChange::Set(offsets.iter().map(|(tp, at)| (tp, at.offset)).collect_map());
+        let change = OffsetsChange::Set(offsets.iter().map(|(tp, at)| (tp, at.offset)).collect());
         let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
@@ -419,7 +415,7 @@ impl Admin {
 
         let mut members: Vec<GroupMember> =
             described.members.into_iter().map(consumer_group_member).collect();
-        members.order_by(|a, b| a.id.cmp(&b.id));
+        members.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(Some(GroupInfo {
             group: described.group_id,
             state: described.group_state,
@@ -807,7 +803,7 @@ fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
         }
     };
     let mut members: Vec<GroupMember> = described.members.into_iter().map(member).collect();
-    members.order_by(|a, b| a.id.cmp(&b.id));
+    members.sort_by(|a, b| a.id.cmp(&b.id));
     GroupInfo {
         epoch: Some(described.generation).filter(|generation| *generation > 0),
         last_rebalance,

@@ -7,7 +7,7 @@ use super::Admin;
 use crate::host::Instant;
 use crate::protocol::api::Request;
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
+use crate::types::{BrokerId, TopicName, TopicPartition};
 
 /// How many times a listing is attempted while coordinators keep moving.
 const LISTINGS_MAX: u32 = 5;
@@ -37,7 +37,7 @@ impl Coordinators {
                 ClientError::NoLeader { tp },
             ))
         };
-        leaderless.rev().filter_map(unavailable).collect_map()
+        leaderless.rev().filter_map(unavailable).collect()
     }
 
     fn has_same_leaders(&self, other: &Coordinators) -> bool {

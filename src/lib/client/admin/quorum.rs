@@ -13,7 +13,7 @@ use crate::protocol::api::k64_unregister_broker::UnregisterBrokerRequest;
 use crate::protocol::api::k80_add_raft_voter::AddRaftVoterRequest;
 use crate::protocol::api::k81_remove_raft_voter::RemoveRaftVoterRequest;
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, OrderBy as _, TopicPartition, Uuid};
+use crate::types::{BrokerId, TopicPartition, Uuid};
 
 /// The topic name that DescribeQuorum uses for the metadata log.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -158,8 +158,8 @@ impl Admin {
             voters: p.current_voters.into_iter().filter_map(voter).collect(),
             observers: p.observers.into_iter().filter_map(observer).collect(),
         };
-        quorum.voters.order_by_key(|voter| voter.id);
-        quorum.observers.order_by_key(|observer| observer.id);
+        quorum.voters.sort_by_key(|voter| voter.id);
+        quorum.observers.sort_by_key(|observer| observer.id);
         Ok(quorum)
     }
 
@@ -231,7 +231,7 @@ impl Admin {
                 results.push((tp, checked));
             }
         }
-        results.order_by(|(a, _), (b, _)| a.cmp(b));
+        results.sort_by(|(a, _), (b, _)| a.cmp(b));
         Ok(results)
     }
 

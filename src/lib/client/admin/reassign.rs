@@ -13,7 +13,7 @@ use crate::protocol::api::k46_list_partition_reassignments::{
     ListPartitionReassignmentsRequest, RequestTopic as ListTopic, ResponsePartition,
 };
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 
 /// An ongoing partition reassignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl Admin {
                 topic.partitions.into_iter().filter_map(|partition| reassignment(&name, partition)),
             );
         }
-        ongoing.order_by(|a, b| a.tp.cmp(&b.tp));
+        ongoing.sort_by(|a, b| a.tp.cmp(&b.tp));
         Ok(ongoing)
     }
 }

@@ -21,7 +21,7 @@ use crate::protocol::api::k92_delete_share_group_offsets::{
     self as delete, DeleteShareGroupOffsetsRequest,
 };
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, CollectMap as _, Offset, OrderBy as _, TopicName, TopicPartition};
+use crate::types::{BrokerId, Offset, TopicName, TopicPartition};
 
 /// A share group's progress in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ impl Admin {
         let request =
             AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.collect() };
         let key = CoordinatorKey::group(group);
-        let change = OffsetsChange::Set(offsets.iter().map(|(tp, at)| (tp, *at)).collect_map());
+        let change = OffsetsChange::Set(offsets.iter().map(|(tp, at)| (tp, *at)).collect());
         let precondition = NoNewerCommit { admin: self, group, change };
         let response = self
             .client
@@ -173,7 +173,7 @@ impl Admin {
         ClientError::check(|| subject(group), found.error_code, found.error_message)?;
 
         let mut members: Vec<GroupMember> = found.members.into_iter().map(member).collect();
-        members.order_by(|a, b| a.id.cmp(&b.id));
+        members.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(Some(GroupInfo {
             group: found.group_id,
             state: found.group_state,

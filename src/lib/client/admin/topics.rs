@@ -19,7 +19,7 @@ use crate::protocol::api::k37_create_partitions::{
     RequestTopic as GrowTopic,
 };
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, Uuid};
+use crate::types::{BrokerId, TopicId, TopicName, Uuid};
 
 /// A topic to create.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -230,7 +230,8 @@ impl Change for NewTopic {
     }
 
     fn results(batch: &[&Self], response: CreateTopicsResponse) -> Results<CreatedTopic> {
-        let mut by_name = response.topics.into_iter().map(|it| (it.name.clone(), it)).collect_map();
+        let mut by_name: BTreeMap<_, _> =
+            response.topics.into_iter().map(|it| (it.name.clone(), it)).collect();
         let mut results = Vec::with_capacity(batch.len());
         for topic in batch {
             results.push(created(&topic.name, by_name.remove(&topic.name)));
@@ -271,8 +272,9 @@ impl Change for Deletion {
 
     fn results(batch: &[&Self], response: DeleteTopicsResponse) -> Results<()> {
         let topics = &response.responses;
-        let by_name = topics.iter().filter_map(|it| Some((it.name.as_deref()?, it))).collect_map();
-        let by_id = topics.iter().map(|it| (it.topic_id, it)).collect_map();
+        let by_name: BTreeMap<_, _> =
+            topics.iter().filter_map(|it| Some((it.name.as_deref()?, it))).collect();
+        let by_id: BTreeMap<_, _> = topics.iter().map(|it| (it.topic_id, it)).collect();
         let result = |topic: &&Deletion| {
             let name = topic.name.as_str();
             deleted(name, by_name.get(name).or_else(|| by_id.get(&topic.id?)).copied())
@@ -314,7 +316,8 @@ impl Change for NewPartitions {
     }
 
     fn results(batch: &[&Self], response: CreatePartitionsResponse) -> Results<()> {
-        let by_name = response.results.iter().map(|it| (it.name.as_str(), it)).collect_map();
+        let by_name: BTreeMap<_, _> =
+            response.results.iter().map(|it| (it.name.as_str(), it)).collect();
         let result = |new: &&NewPartitions| {
             let name = new.topic.as_str();
             let result = by_name.get(name).ok_or_else(|| omitted(name))?;

@@ -24,7 +24,7 @@ use crate::protocol::api::{ApiKey, Request};
 use crate::protocol::codec::{Wire, Writer};
 use crate::protocol::error::ErrorCode;
 use crate::protocol::header::{RequestHeader, decode_response, encode_request};
-use crate::types::{CollectMap as _, limits};
+use crate::types::limits;
 
 /// The version of a connection's first ApiVersions request. Version 4 adds nothing that is needed,
 /// and Azure Event Hubs disconnects clients that use it.
@@ -153,7 +153,7 @@ impl Connection {
             let apis = response.api_keys.iter().filter_map(|api| {
                 Some((ApiKey::try_from(api.api_key).ok()?, (api.min_version, api.max_version)))
             });
-            self.apis = apis.collect_map();
+            self.apis = apis.collect();
 
             match ErrorCode::from(response.error_code) {
                 ErrorCode::None => {
@@ -161,7 +161,7 @@ impl Connection {
                         .finalized_features
                         .into_iter()
                         .map(|feature| (feature.name, feature.max_version_level))
-                        .collect_map();
+                        .collect();
                     return Ok(());
                 }
                 ErrorCode::UnsupportedVersion if version > 0 => {

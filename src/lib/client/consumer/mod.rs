@@ -34,9 +34,7 @@ use super::{
     Isolation, OffsetSpec,
 };
 use crate::host::{self, Instant};
-use crate::types::{
-    CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs,
-};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, WallMs};
 use commit::Commit;
 use fetcher::Fetcher;
 use group::Subscribed;
@@ -321,7 +319,7 @@ impl Consumer {
         partitions: &[(TopicPartition, Position)],
     ) -> Result<(), ClientError> {
         self.check(partitions.iter().map(|(tp, _)| tp)).await?;
-        self.shared.state().replace(&partitions.iter().cloned().collect_map());
+        self.shared.state().replace(&partitions.iter().cloned().collect::<BTreeMap<_, _>>());
         self.shared.wake_fetcher.notify_one();
         Ok(())
     }
@@ -340,7 +338,10 @@ impl Consumer {
         // of it.
         let mut state = self.shared.state();
         state.replace(
-            &ranges.iter().map(|(tp, range)| (tp.clone(), Position::At(range.start))).collect_map(),
+            &ranges
+                .iter()
+                .map(|(tp, range)| (tp.clone(), Position::At(range.start)))
+                .collect::<BTreeMap<_, _>>(),
         );
         for (assigned, range) in state.partitions.values_mut().zip(ranges.values()) {
             assigned.range_end = Some(range.end);

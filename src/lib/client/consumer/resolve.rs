@@ -9,7 +9,7 @@ use crate::client::{
     Admin, Client, ClientError, CommittedOffset, Isolation, OffsetReset, OffsetSpec,
 };
 use crate::host;
-use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicPartition, WallMs};
+use crate::types::{LeaderEpoch, Offset, TopicPartition, WallMs};
 
 /// An offset and, if it was committed with one, the epoch of the preceding record.
 pub(super) type ResolvedOffset = (Offset, Option<LeaderEpoch>);
@@ -127,10 +127,8 @@ async fn list(
         Ok(results) => results
             .into_iter()
             .map(|(tp, response)| (tp, response.map(|listed| listed.offset)))
-            .collect_map(),
-        Err(error) => {
-            request.iter().map(|(tp, _)| (tp.clone(), Err(error.duplicate()))).collect_map()
-        }
+            .collect(),
+        Err(error) => request.iter().map(|(tp, _)| (tp.clone(), Err(error.duplicate()))).collect(),
     }
 }
 

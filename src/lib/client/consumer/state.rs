@@ -15,9 +15,7 @@ use super::{Event, Fetched, Position};
 use crate::client::admin::{Membership, TopicIds};
 use crate::client::{ClientError, Cluster, ConsumerConfig, FailedAttempt, lock};
 use crate::host::Instant;
-use crate::types::{
-    BrokerId, CollectMap as _, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits,
-};
+use crate::types::{BrokerId, LeaderEpoch, Offset, TopicId, TopicName, TopicPartition, limits};
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -412,7 +410,7 @@ impl State {
                 .any(|event| matches!(event, Event::TopicRecreated(tps) if tps.contains(tp)));
             if is_unreported { before } else { last.or_else(|| cluster.topic_id(&tp.topic)) }
         };
-        tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect_map()
+        tps.filter_map(|tp| Some((tp.clone(), id_of(tp)?))).collect()
     }
 
     pub(super) fn remove(&mut self, partitions: &BTreeSet<TopicPartition>) {

@@ -11,7 +11,7 @@ use crate::client::error::is_retriable;
 use crate::client::{ClientError, lock};
 use crate::protocol::api::k00_produce::{ProduceResponse, ResponsePartitionResponse};
 use crate::protocol::error::ErrorCode;
-use crate::types::{CollectMap as _, Offset, TopicPartition, WallMs, join_host_port};
+use crate::types::{Offset, TopicPartition, WallMs, join_host_port};
 
 impl Sender {
     pub(super) fn on_response(
@@ -252,7 +252,7 @@ impl Sender {
             .record_errors
             .iter()
             .map(|error| (error.batch_index, error.batch_index_error_message.clone()))
-            .collect_map();
+            .collect();
         let message =
             rejected.values().flatten().next().cloned().or_else(|| partition.error_message.clone());
 

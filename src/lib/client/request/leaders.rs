@@ -7,7 +7,7 @@ use super::{Effect, Recipient};
 use crate::client::{Client, ClientError, Cluster, ErrorCode, Topics};
 use crate::host::{Instant, JoinSet};
 use crate::protocol::api::Request;
-use crate::types::{BrokerId, CollectMap as _, TopicId, TopicName, TopicPartition};
+use crate::types::{BrokerId, TopicId, TopicName, TopicPartition};
 
 type PartitionResults<T> = Vec<(TopicPartition, Result<T, ClientError>)>;
 
@@ -50,7 +50,7 @@ impl Client {
         build: impl Fn(&[(TopicPartition, P)]) -> R,
         parse: impl Fn(R::Response) -> PartitionResults<T>,
     ) -> Result<PartitionResults<T>, ClientError> {
-        let params: BTreeMap<TopicPartition, P> = items.iter().cloned().collect_map();
+        let params: BTreeMap<TopicPartition, P> = items.iter().cloned().collect();
         let mut routing = Routing::new(self, effect, timeout, params.keys().cloned().collect());
         let mut results = BTreeMap::new();
         loop {

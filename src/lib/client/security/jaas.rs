@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::{LoginMechanism, SecurityConfig};
 use crate::client::ConfigError;
 use crate::security::{Password, SaslMechanism, jaas_options};
-use crate::types::CollectMap as _;
 
 /// Each property with its equivalent options of an `OAuthBearerLoginModule`. The options that start
 /// with `oauth.` are Strimzi's.
@@ -121,7 +120,7 @@ fn oauth_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
         .filter_map(|(key, names)| {
             Some((*key, names.iter().find_map(|name| options.get(name))?.clone()))
         })
-        .collect_map();
+        .collect();
 
     // A module that sets any part of the identity replaces all of it.
     let identity = [

@@ -25,7 +25,7 @@ use super::entries::unquoted;
 use crate::cluster::ClusterError;
 use crate::config::yaml::{self, Scalar};
 use crate::config::{self, Scope};
-use crate::types::{BrokerId, OrderBy as _, TopicName};
+use crate::types::{BrokerId, TopicName};
 
 /// The maximum number of nodes in a local cluster.
 pub const NODES_MAX: usize = 64;
@@ -201,7 +201,7 @@ impl<'de> Visitor<'de> for NodesVisitor {
             }
             nodes.push(node);
         }
-        nodes.order_by_key(|node| node.id);
+        nodes.sort_by_key(|node| node.id);
         match nodes.len() {
             1..=NODES_MAX => Ok(nodes),
             count => Err(A::Error::invalid_length(count, &self)),

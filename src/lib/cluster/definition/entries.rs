@@ -11,7 +11,6 @@ use crate::client::{
     self, Acl, AclOperation, Password, PatternType, Permission, QuotaOwner, ResourceKind,
 };
 use crate::config::yaml::Scalar;
-use crate::types::CollectMap as _;
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
@@ -237,7 +236,7 @@ impl QuotaEntry {
             client_defaults: is_default("client-id"),
             ip: name("ip"),
             ip_defaults: is_default("ip"),
-            limits: limits.iter().map(|(key, value)| (key.clone(), Limit(*value))).collect_map(),
+            limits: limits.iter().map(|(key, value)| (key.clone(), Limit(*value))).collect(),
         }
     }
 

@@ -15,7 +15,6 @@ use crate::cluster::{
     ClusterError, ClusterState, ComposeProject, NodeState, PublishedListener, Service,
 };
 use crate::os::sys;
-use crate::types::CollectMap as _;
 
 pub(in crate::cluster) const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
@@ -265,7 +264,7 @@ impl Options {
             .into_iter()
             .map(|(key, value)| (key.to_owned(), value))
             .chain(self.listener_configs(node))
-            .collect_map()
+            .collect()
     }
 
     /// The configs of the listeners that follow the client listener: the exposed one, then the

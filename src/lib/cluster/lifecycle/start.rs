@@ -21,8 +21,8 @@ use crate::cluster::system::spawn::{self, SpawnParams};
 use crate::cluster::{
     ClusterError, ClusterState, NodeState, PublishedListener, Readiness, State, Topic,
 };
+use crate::types::BrokerId;
 use crate::types::files::META;
-use crate::types::{BrokerId, OrderBy as _};
 
 /// How long nodes may take to acknowledge the test record of the readiness probe, not counting log
 /// recovery.
@@ -165,7 +165,7 @@ pub async fn start(
         });
     }
 
-    started.order_by_key(|started| started.id);
+    started.sort_by_key(|started| started.id);
     home.write(state)?;
     Ok(started)
 }

@@ -9,7 +9,7 @@ use crate::cluster::store::home::Home;
 use crate::cluster::system::process::Process;
 use crate::cluster::system::spawn;
 use crate::cluster::{ClusterState, Died, NodeState, State};
-use crate::types::{BrokerId, CollectMap as _};
+use crate::types::BrokerId;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -48,18 +48,15 @@ impl Watch {
             State::Died => State::Running,
             state @ (State::Running | State::Paused | State::Stopped | State::Killed) => state,
         };
-        let seen = state
+        let seen: BTreeMap<_, _> = state
             .nodes
             .iter()
             .map(|node| (node.id(), (initial_state(node), node.process.clone())))
-            .collect_map();
+            .collect();
         let mut next = interval(POLL_INTERVAL);
         next.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let reported_deaths = state
-            .nodes
-            .iter()
-            .filter_map(|node| Some((node.id(), node.died.clone()?)))
-            .collect_map();
+        let reported_deaths: BTreeMap<_, _> =
+            state.nodes.iter().filter_map(|node| Some((node.id(), node.died.clone()?))).collect();
         Watch { home: home.clone(), last_states: seen, reported_deaths, ticker: next }
     }
 

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use crate::client::{GroupInfo, GroupMember};
 use crate::cluster::fetches::{ConsumerFetch, FetchReport, MemberAssignments};
 use crate::os::sys::{self, Ports};
-use crate::types::{BrokerId, OrderBy as _, WallMs};
+use crate::types::{BrokerId, WallMs};
 
 /// What is known about one group and the fetches on the cluster.
 pub(super) struct Evidence<'a> {
@@ -107,7 +107,7 @@ impl Evidence<'_> {
         let mut rivals: Vec<_> =
             rivals.iter().map(|rival| (rival, History::of(rival.member, rival.report))).collect();
         // The rival that joined last has the fewest fetches to choose from.
-        rivals.order_by_key(|(_, history)| Reverse(history.first_at()));
+        rivals.sort_by_key(|(_, history)| Reverse(history.first_at()));
 
         let mut unexplained = Vec::new();
         for (rival, history) in rivals {

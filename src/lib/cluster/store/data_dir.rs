@@ -9,8 +9,8 @@ use crate::cluster::ClusterError;
 use crate::cluster::store::home::io_error_at;
 use crate::cluster::system::process::Process;
 use crate::os::{make_private, remove_tree};
+use crate::types::TopicPartition;
 use crate::types::files::{self, LOCK, META, OPENING};
-use crate::types::{OrderBy as _, TopicPartition};
 
 /// Whether the directory contains unrelated files and none that a node wrote.
 pub fn is_foreign(data: &Path) -> bool {
@@ -147,7 +147,7 @@ fn remove_node_files(data: &Path) -> io::Result<()> {
     let mut entries = fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()?;
     // Remove the meta file last, so that a retry after an interruption still recognizes the
     // directory.
-    entries.order_by_key(|entry| entry.file_name() == META);
+    entries.sort_by_key(|entry| entry.file_name() == META);
     for entry in entries {
         let path = entry.path();
         let is_dir = entry.file_type()?.is_dir();

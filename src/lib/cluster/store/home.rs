@@ -38,7 +38,7 @@ use crate::os::{
     LogFile, PAGE_BYTES, Reserve, check_not_planted, even_if_full, is_disk_full, make_private,
     replace_file,
 };
-use crate::types::{HostPort, OrderBy as _};
+use crate::types::HostPort;
 
 /// The environment variable that selects a cluster by name or by the path of its directory.
 /// `klog cluster run` sets it for its command.
@@ -570,7 +570,7 @@ impl Home {
                 || had_options && credentials::is_generated(name.trim_end_matches(".tmp"))
         });
         // Remove the lock file last, so that waiting commands do not see a half-removed cluster.
-        names.order_by_key(|name| name == LOCK);
+        names.sort_by_key(|name| name == LOCK);
         for name in &names {
             self.remove_file(name)?;
         }

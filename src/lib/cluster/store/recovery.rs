@@ -14,7 +14,7 @@ use crate::cluster::system::process::Process;
 use crate::cluster::system::spawn;
 use crate::cluster::{ClusterState, NodeState};
 use crate::types::files::META;
-use crate::types::{BrokerId, CollectMap as _, HostPort, OrderBy as _};
+use crate::types::{BrokerId, HostPort};
 
 /// Builds the state from the running nodes, and adds a stopped node for each other data directory.
 /// Returns `None` if no node is running.
@@ -23,14 +23,13 @@ pub fn from_running(home: &Home) -> Option<ClusterState> {
     let mut nodes: Vec<NodeState> =
         running.iter().filter_map(|(pid, args)| node(home, *pid, args)).collect();
     let dir = nodes.first()?.data.parent()?.to_owned();
-    let peers: BTreeMap<i32, &str> =
-        running.iter().flat_map(|(_, args)| peers_in(args)).collect_map();
+    let peers: BTreeMap<i32, &str> = running.iter().flat_map(|(_, args)| peers_in(args)).collect();
     for id in node_ids_in(&dir) {
         if nodes.iter().all(|node| node.id() != id) {
             nodes.push(stopped_node(home, &dir, id, peers.get(&id.get()).copied()));
         }
     }
-    nodes.order_by_key(NodeState::id);
+    nodes.sort_by_key(NodeState::id);
 
     let mut state = ClusterState::new(home.name(), nodes);
     state.last_id = peers.keys().next_back().copied().unwrap_or(0);
@@ -112,7 +111,7 @@ pub fn settings_in(args: &[String]) -> BTreeMap<String, String> {
         .windows(2)
         .filter(|pair| pair[0] == "--set")
         .filter_map(|pair| pair[1].split_once('='));
-    settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect_map()
+    settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
 /// Builds the state from the data directories alone.

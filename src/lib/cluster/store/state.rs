@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::system::ports::HOST;
 use crate::cluster::system::process::{Process, ProcessState};
 use crate::cluster::{ClusterError, Options, Topic};
-use crate::types::{BrokerId, OrderBy as _};
+use crate::types::BrokerId;
 
 /// The format version of the file. Any other version is rejected.
 const VERSION: u32 = 1;
@@ -330,7 +330,7 @@ impl ClusterState {
             .into_iter()
             .filter(|id| self.has_cut(*id) && !self.reaches_majority(*id))
             .collect();
-        isolated.order_by_key(|id| {
+        isolated.sort_by_key(|id| {
             self.cuts.iter().filter(|(one, other)| *one != id.get() && *other != id.get()).count()
         });
         isolated

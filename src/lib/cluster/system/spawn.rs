@@ -26,7 +26,6 @@ use crate::cluster::{ClusterError, ClusterState, Home, NodeState, Service, VARIA
 use crate::config::{self, Key};
 use crate::os::bridges::{ALL_PORTS, BRIDGED_PORTS};
 use crate::os::sys;
-use crate::types::CollectMap as _;
 
 /// The variable that passes the cluster secret to a node.
 const SECRET: &str = "KLOG_CLUSTER_SECRET";
@@ -70,8 +69,7 @@ pub fn spawn(
     sockets: Vec<BoundPort>,
 ) -> Result<Process, ClusterError> {
     // Secrets go in the environment, because any user can read a command line.
-    let mut environment =
-        with_markers(std::env::vars_os().collect_map(), NODE_OF, params.home, state);
+    let mut environment = with_markers(std::env::vars_os().collect(), NODE_OF, params.home, state);
     environment.insert(SECRET.into(), params.secret.into());
     environment.insert(
         PORTS.into(),
@@ -269,7 +267,7 @@ pub fn client_environment(home: &Home) -> Variables {
     });
     inherited
         .chain([VARIABLE, "XDG_CONFIG_HOME"].map(|name| (name.into(), home.dir().into())))
-        .collect_map()
+        .collect()
 }
 
 fn c_strings<'a>(args: impl Iterator<Item = &'a OsStr>) -> io::Result<Vec<CString>> {

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use crate::config::properties::{self, Property};
 use crate::config::{items, text};
-use crate::types::CollectMap as _;
 
 /// The key that lists providers, and the prefix of their class and parameter keys.
 pub const PROVIDERS: &str = "config.providers";
@@ -46,13 +45,13 @@ impl Providers {
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
         let declared: BTreeMap<String, String> =
-            entries.extract_if(.., is_ours).map(|entry| (entry.key, entry.value)).collect_map();
+            entries.extract_if(.., is_ours).map(|entry| (entry.key, entry.value)).collect();
         let names = declared.get(PROVIDERS).into_iter().flat_map(|names| items(names));
-        let classes = names
+        let classes: BTreeMap<_, _> = names
             .map(|name| {
                 (name.to_owned(), declared.get(&format!("{PROVIDERS}.{name}.class")).cloned())
             })
-            .collect_map();
+            .collect();
         Providers { classes, directory: PathBuf::new() }
     }
 

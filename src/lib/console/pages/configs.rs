@@ -17,14 +17,13 @@ use crate::tools::admin::topic_config::{
     DESCRIBE_TIMEOUT, is_set_by, lowers_retention, may_retain_less, policy_of, value_after,
 };
 use crate::types::BrokerId;
-use crate::types::OrderBy as _;
 
 const NODE_DOWN: &str = "The node is down";
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
     let (mut entries, mut context) = fetch(request).await?;
     entries.retain(|entry| request.filter_matches(&entry.name));
-    entries.order_by_key(|entry| {
+    entries.sort_by_key(|entry| {
         (
             !is_override(request, entry),
             entry.source == ConfigSource::Default && !request.has("topic"),

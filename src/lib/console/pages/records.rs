@@ -30,7 +30,7 @@ use crate::tools::read::scan::{ScanError, Scanner};
 use crate::tools::read::source::Ranges;
 use crate::tools::read::time_range;
 use crate::tools::write::target::SchemaFingerprints;
-use crate::types::{CollectMap as _, Offset, RecordCount};
+use crate::types::{Offset, RecordCount};
 
 const PAGE_LEN: usize = 50;
 /// The most records that one update of a live tail adds.
@@ -132,7 +132,7 @@ impl RowStream<'_> {
         let unread =
             ranges.iter().map(|(tp, it)| (tp.partition.get(), it.start.get()..it.end.get()));
         let mut wanted = if is_following { TAIL_PAGE_LEN } else { PAGE_LEN };
-        let mut page = Page::<Row>::new(unread.collect_map(), wanted, self.query.order);
+        let mut page = Page::<Row>::new(unread.collect(), wanted, self.query.order);
         let started = Instant::now();
         let total = page.unread_count();
         let mut hint = None;
@@ -186,7 +186,7 @@ impl RowStream<'_> {
 
     /// Returns the parts of `ranges` from which `page` has returned no row.
     fn rest_of(&self, ranges: &Ranges, page: &Page<Row>) -> Ranges {
-        let cursor: Cursor = page.cursor().collect_map();
+        let cursor: Cursor = page.cursor().collect();
         let mut rest = ranges.clone();
         for (tp, range) in &mut rest {
             let at = cursor.get(&tp.partition.get()).copied().and_then(Offset::new);
@@ -291,7 +291,7 @@ fn window_of(topic_id: &str, ranges: &Ranges) -> Value {
 }
 
 fn cursor_of(ranges: &Ranges, offset: fn(&Range<Offset>) -> Offset) -> Cursor {
-    ranges.iter().map(|(tp, range)| (tp.partition.get(), offset(range).get())).collect_map()
+    ranges.iter().map(|(tp, range)| (tp.partition.get(), offset(range).get())).collect()
 }
 
 struct Row {

@@ -13,7 +13,6 @@ use super::{FieldMapping, NOT_UTF8, UNMARKED_UTF16, Warnings, excerpt};
 use crate::records::dates::{readings, split, time_of_day};
 use crate::records::text::count_of;
 use crate::schema::{CellType, Column};
-use crate::types::OrderBy as _;
 
 /// The number of non-blank rows that detection examines.
 const SAMPLE_ROWS: usize = 20;
@@ -552,7 +551,7 @@ fn break_tie<'a>(
     let rank = |sample: &Sample| {
         (Reverse(sample.quotes_count()), sample.has_decimal_commas(), sample.score().1)
     };
-    rivals.order_by_key(|sample| Reverse(rank(sample)));
+    rivals.sort_by_key(|sample| Reverse(rank(sample)));
     let best = rivals[0];
     let next = rivals[1];
     let [chosen, other] =

@@ -13,7 +13,6 @@ use super::plan::FETCH_THREADS;
 use super::server::{RecordKey, Setting};
 use super::{RegistryClient, RegistryError, SchemaText, Version, relative_to};
 use crate::os::map_in_threads;
-use crate::types::CollectMap as _;
 pub use restore::{Destination, NewIds};
 
 /// The fields that make up what an id means.
@@ -165,7 +164,7 @@ impl Archive {
     fn contents_by_id(&self) -> BTreeMap<(&str, i32), &Map<String, Value>> {
         let by_id =
             self.entries().map(|(subject, _, it)| ((split_context(subject).0, it.id), &it.content));
-        by_id.collect_map()
+        by_id.collect()
     }
 
     fn entries(&self) -> impl Iterator<Item = Entry<'_>> {

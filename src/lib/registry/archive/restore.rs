@@ -13,7 +13,6 @@ use crate::registry::{
     Reference, RegistryClient, RegistryError, SchemaText, Version, compatibility_level, level,
     relative_to,
 };
-use crate::types::CollectMap as _;
 
 const IMPORT: &str = "IMPORT";
 /// Ends the name of a subject that has the saved versions of one that is in other use.
@@ -179,7 +178,8 @@ impl Archive {
     /// Registers the versions as any client would.
     fn register(&self, registry: &RegistryClient, to: &Destination<'_>) -> Result<NewIds> {
         let existing = to.existing;
-        let homes = self.subjects().map(|subject| (subject, self.home(subject, to))).collect_map();
+        let homes: BTreeMap<_, _> =
+            self.subjects().map(|subject| (subject, self.home(subject, to))).collect();
         let mut ids = Vec::new();
         let mut pending = Vec::new();
         let mut declared = Vec::new();

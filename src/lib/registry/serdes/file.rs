@@ -14,7 +14,6 @@ use crate::registry::{
     Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion, relative_to,
 };
 use crate::schema::{ResolvedReference, Schema, SchemaType, without_comments};
-use crate::types::CollectMap as _;
 
 const IMPORT_DEPTH_MAX: usize = 100;
 
@@ -169,7 +168,8 @@ impl SchemaFile {
         mut references: Vec<DeclaredReference>,
         entries: &mut Vec<DeclaredSchema>,
     ) -> DeclaredText {
-        let mut known = references.iter().map(|it| (it.name.clone(), it.clone())).collect_map();
+        let mut known: BTreeMap<_, _> =
+            references.iter().map(|it| (it.name.clone(), it.clone())).collect();
         let imported_by =
             |file: &SourceFile, known: &BTreeMap<String, DeclaredReference>| -> Vec<_> {
                 file.import_names.iter().filter_map(|name| known.get(name).cloned()).collect()
@@ -202,11 +202,11 @@ impl SchemaFile {
         parent: &str,
         may_register: bool,
     ) -> Result<SchemaText, SerdeError> {
-        let mut known = self
+        let mut known: BTreeMap<_, _> = self
             .provided
             .iter()
             .map(|reference| (reference.name.clone(), reference.clone()))
-            .collect_map();
+            .collect();
         let text_of = |file: &SourceFile, known: &BTreeMap<String, Reference>| SchemaText {
             schema_type: self.schema_type,
             schema: file.text.clone(),

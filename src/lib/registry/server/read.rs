@@ -14,7 +14,6 @@ use crate::registry::model::{
 };
 use crate::registry::{RegistryError, references};
 use crate::schema::{Origin, Schema, SchemaType};
-use crate::types::OrderBy as _;
 
 pub fn contexts(state: &State, request: &Request) -> ApiResult<Reply> {
     let contexts = state
@@ -261,7 +260,7 @@ fn holders_of_id<'a>(state: &'a State, id: i32, subject: &str) -> Vec<&'a Stored
         stored.context() == context || (context == DEFAULT_CONTEXT && has_name(stored))
     };
     let mut holders: Vec<_> = state.with_id(id).filter(is_visible).collect();
-    holders.order_by_key(|&stored| (!has_name(stored), stored.context()));
+    holders.sort_by_key(|&stored| (!has_name(stored), stored.context()));
     let chosen = holders.first().map(|&stored| stored.context());
     holders.retain(|stored| Some(stored.context()) == chosen);
     holders

@@ -1,6 +1,7 @@
 //! The table of routes, and what every request passes through: the browser guard, authentication,
 //! body limits and read-only mode.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -21,7 +22,6 @@ use super::writer::Writer;
 use super::{delete, read, register, settings};
 use crate::client::AclOperation::{self, AlterConfigs, Delete, Describe};
 use crate::registry::model::CONTENT_TYPE;
-use crate::types::CollectMap as _;
 use crate::types::text::bom_len;
 
 const BODY_BYTES_MAX: usize = 4 << 20;
@@ -148,8 +148,8 @@ impl Api {
 
         let path: RawPathParams =
             head.extract().await.map_err(|_| Code::BadRequest.with("the path is not UTF-8"))?;
-        let path =
-            path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect_map();
+        let path: BTreeMap<_, _> =
+            path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         let Query(query) = Query::try_from_uri(&head.uri)
             .map_err(|error| Code::BadRequest.with(error.body_text()))?;
         let (_permit, body) = match head.method {

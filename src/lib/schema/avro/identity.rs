@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{AvroSchema, Type, TypeId, split_name};
 use crate::schema::json::Json;
-use crate::types::CollectMap as _;
 
 /// The keys of a type that are either part of [`Type`] or dropped by Java's parser.
 const TYPE_KEYS: &[&str] = &[
@@ -121,7 +120,7 @@ fn custom<'a>(json: &'a Json, known: &[&str]) -> Attributes<'a> {
         .iter()
         .filter(|(key, _)| !known.contains(&&**key))
         .map(|(key, value)| (&**key, spelling(value)))
-        .collect_map()
+        .collect()
 }
 
 /// Sorts keys, and writes a number with a fraction or an exponent as the double that it stands for.

@@ -9,7 +9,6 @@ use crate::schema::decimal::{BYTES_MAX, DIGITS_MAX, Decimal};
 use crate::schema::error::excerpt;
 use crate::schema::json::Json;
 use crate::schema::{Origin, SchemaError};
-use crate::types::OrderBy as _;
 
 const NAME_BYTES_MAX: usize = 512;
 /// Counts every definition and every use of a type.
@@ -207,7 +206,7 @@ impl Parser {
             kind_counts[kind(*id)] += 1;
         }
         let mut preference: Vec<usize> = (0..ids.len()).collect();
-        preference.order_by_key(|at| rank(&self.types[ids[*at]]));
+        preference.sort_by_key(|at| rank(&self.types[ids[*at]]));
         Ok(Type::Union(Union {
             branches: ids
                 .iter()

@@ -1,14 +1,13 @@
 //! Confluent's compatibility rules for Protobuf. Messages are matched by name and fields by number;
 //! changes to enums are compatible.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 
 use super::declared_oneof;
 use super::print::{label, type_name};
 use crate::schema::Incompatibility;
-use crate::types::CollectMap as _;
 
 const REASONS_MAX: usize = 100;
 
@@ -55,7 +54,8 @@ impl Checker {
     }
 
     fn scope(&mut self, readers: Vec<MessageDescriptor>, writers: Vec<MessageDescriptor>) {
-        let readers = readers.iter().map(|reader| (reader.name(), reader)).collect_map();
+        let readers: BTreeMap<_, _> =
+            readers.iter().map(|reader| (reader.name(), reader)).collect();
         for writer in writers.iter().filter(|writer| !writer.is_map_entry()) {
             match readers.get(writer.name()) {
                 Some(reader) => self.enqueue(reader, writer),
@@ -139,8 +139,8 @@ impl Checker {
     }
 
     fn oneofs(&mut self, reader: &MessageDescriptor, writer: &MessageDescriptor) {
-        let written_oneofs =
-            writer.oneofs().map(|oneof| (oneof.name().to_owned(), oneof)).collect_map();
+        let written_oneofs: BTreeMap<_, _> =
+            writer.oneofs().map(|oneof| (oneof.name().to_owned(), oneof)).collect();
         for oneof in reader.oneofs().filter(|oneof| !oneof.is_synthetic()) {
             let name = oneof.name();
             let path = format!("{}/{}", path_of(reader), oneof.name());

@@ -12,8 +12,6 @@ use prost_reflect::{
     MessageDescriptor, ServiceDescriptor, Syntax, Value,
 };
 
-use crate::types::{CollectMap as _, OrderBy as _};
-
 const FIELD_NUMBER_MAX: i64 = (1 << 29) - 1;
 
 /// How to print a map whose entry type precedes a nested message, and so counts in that message's
@@ -127,7 +125,8 @@ impl Printer {
             self.open(&format!("message {}", message.name()));
             self.message_body(message);
         }
-        let enums = enums.iter().map(|enumeration| (enumeration.name(), enumeration)).collect_map();
+        let enums: BTreeMap<_, _> =
+            enums.iter().map(|enumeration| (enumeration.name(), enumeration)).collect();
         for enumeration in enums.values() {
             self.enumeration(enumeration);
         }
@@ -300,7 +299,7 @@ impl Printer {
             .filter_map(|value| enumeration.get_value_by_name(value.name()))
             .collect();
         // The first value is the default.
-        values.get_mut(1..).unwrap_or_default().order_by_key(|value| value.number());
+        values.get_mut(1..).unwrap_or_default().sort_by_key(|value| value.number());
         for value in values {
             self.line(&format!(
                 "{} = {}{};",
@@ -373,7 +372,7 @@ fn members(message: &DynamicMessage, [open, close]: [char; 2]) -> BTreeMap<Strin
     let extensions = message.extensions().map(|(field, value)| {
         (format!("{open}{}{close}", field.full_name()), literals(value, &field.kind()))
     });
-    fields.chain(extensions).collect_map()
+    fields.chain(extensions).collect()
 }
 
 /// Returns one literal, or one for each item of a repeated field. The text format of

@@ -12,7 +12,6 @@ use prost_reflect::prost_types::{
 use super::json_names;
 use crate::schema::SchemaError;
 use crate::schema::error::excerpt;
-use crate::types::OrderBy as _;
 
 /// How deep message declarations may nest, as in `protoc`, with one more level for map entries.
 const NESTING_MAX: usize = 32;
@@ -122,7 +121,7 @@ impl UnlinkedFile {
             enumeration.reserved_name = Vec::new();
             enumeration.options =
                 Some(EnumOptions { allow_alias: Some(true), ..EnumOptions::default() });
-            enumeration.value.order_by_key(|value| is_proto3 && value.number() != 0);
+            enumeration.value.sort_by_key(|value| is_proto3 && value.number() != 0);
         }
     }
 
@@ -137,7 +136,7 @@ impl UnlinkedFile {
                 .filter(|field| field.r#type() == Type::Group)
                 .map(|field| field.type_name())
                 .collect();
-            message.nested_type.order_by_key(|nested| {
+            message.nested_type.sort_by_key(|nested| {
                 groups.contains(nested.name()) || nested.options.iter().any(|all| all.map_entry())
             });
             pending.extend(&mut message.nested_type);

@@ -9,7 +9,6 @@ use prost_reflect::{Cardinality, FileDescriptor, Kind, MessageDescriptor, Syntax
 use super::print::type_name;
 use super::well_known::{JsonForm, ScalarForm};
 use crate::schema::DataError;
-use crate::types::OrderBy as _;
 
 /// How deep the messages of a record may nest, as in Google's parsers.
 const DEPTH_MAX: usize = 100;
@@ -150,7 +149,7 @@ impl MessageType {
                 fields.push(convert_field!(extension, extension.json_name(), positions));
             }
         }
-        fields.order_by_key(|(field, _)| field.number);
+        fields.sort_by_key(|(field, _)| field.number);
         let (fields, json_names): (Vec<Field>, Vec<String>) = fields.into_iter().unzip();
 
         // A field's name takes precedence over another field's JSON name.

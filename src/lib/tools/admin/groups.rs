@@ -9,7 +9,7 @@ use crate::client::{
 use crate::records::text::count_of;
 use crate::tools::Reporter;
 use crate::tools::admin::lag::{LagSnapshot, TotalLag};
-use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+use crate::types::{Offset, TopicName, TopicPartition};
 
 /// The state that brokers report for a group that does not exist.
 pub const DEAD: &str = "Dead";
@@ -72,10 +72,10 @@ impl GroupState {
             Err(ClientError::Unsupported { .. }) => BTreeMap::new(),
             result => result?,
         };
-        let committed = share
+        let committed: BTreeMap<_, _> = share
             .iter()
             .filter_map(|(tp, offset)| Some((tp.clone(), CommittedOffset::at(offset.start?))))
-            .collect_map();
+            .collect();
         Ok(GroupState { info, committed, share })
     }
 
@@ -246,7 +246,7 @@ pub async fn readers(
     let lags = fetch_lags(client, &Vec::from_iter(&groups), reporter).await?;
     let mut readers = Vec::new();
     for group in &groups {
-        let mut topic_lags = group.topic_lags(&lags).into_iter().collect_map();
+        let mut topic_lags: BTreeMap<_, _> = group.topic_lags(&lags).into_iter().collect();
         let subscribed = group.info.members.iter().flat_map(|member| &member.topics);
         for topic in subscribed.filter_map(|name| TopicName::new(name).ok()) {
             if topics.contains(&topic) {

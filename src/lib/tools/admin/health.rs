@@ -12,8 +12,8 @@ use crate::client::{
     Admin, BrokerInfo, Client, ClientError, Cluster, LogDirInfo, QuorumInfo, concurrently,
 };
 use crate::records::text::list_of;
+use crate::types::BrokerId;
 use crate::types::limits::DISK_FREE_BYTES_MIN;
-use crate::types::{BrokerId, CollectMap as _};
 
 const NO_BROKER: &str = "no broker responds";
 /// How long each step of [`diagnose`] waits.
@@ -280,7 +280,7 @@ pub async fn probe_brokers(
     for broker in cluster.brokers.values() {
         probes.push(probe(&admin, broker, timeout));
     }
-    concurrently(probes).await.into_iter().collect_map()
+    concurrently(probes).await.into_iter().collect()
 }
 
 async fn probe(admin: &Admin, broker: &BrokerInfo, timeout: Duration) -> (BrokerId, BrokerHealth) {

@@ -8,7 +8,7 @@ use crate::client::{
 };
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::tools::{ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+use crate::types::{Offset, TopicName, TopicPartition};
 
 /// The watermarks needed to compute lag. Lag is unknown for deleted and unavailable partitions, and
 /// for an offset past the end of the log.
@@ -73,10 +73,10 @@ impl LagSnapshot {
         );
         let ends = ends?;
         let other_partitions = other_partitions.unwrap_or_default();
-        let high_watermarks = high_watermarks?
+        let high_watermarks: BTreeMap<_, _> = high_watermarks?
             .into_iter()
             .filter_map(|(tp, listed)| Some((tp, listed.ok()?.offset?)))
-            .collect_map();
+            .collect();
         let is_there = |tp: &TopicPartition| {
             cluster.partition(tp).is_some() || topic_error(cluster, tp).is_some()
         };

@@ -16,7 +16,7 @@ use crate::client::{
 use crate::tools::Reporter;
 use crate::tools::offsets::{Watermarks, is_unknown_topic};
 use crate::tools::read::source::{Ranges, Source, SourceEvent};
-use crate::types::{CollectMap as _, TopicId, TopicName};
+use crate::types::{TopicId, TopicName};
 
 /// Only one record of each partition is needed.
 const FETCH_BYTES: usize = 16 << 10;
@@ -225,7 +225,7 @@ async fn compacted_ranges(client: &Client, topics: &[&TopicInfo]) -> Result<Rang
         return Err(error);
     }
     let ranges = tps.into_iter().filter_map(|tp| ends.of(&tp).map(|(start, end)| (tp, start..end)));
-    Ok(ranges.filter(|(_, range)| !range.is_empty()).collect_map())
+    Ok(ranges.filter(|(_, range)| !range.is_empty()).collect())
 }
 
 /// Returns whether the topic was deleted, or the client may not read it.

@@ -13,7 +13,7 @@ use crate::tools::admin::groups::{GroupState, fetch_offsets};
 use crate::tools::checkpoint::{self, CHECKPOINT_RETENTION, CheckpointOwner};
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, RecordCount, TopicPartition};
+use crate::types::{Offset, RecordCount, TopicPartition};
 
 /// A topic and some of its partitions, or all of them for `None`.
 pub type TopicSelection = (String, Option<BTreeSet<i32>>);
@@ -134,14 +134,14 @@ impl ResetPlan {
         reject_past_end(&group, target, &ends)?;
 
         let offsets: GroupOffsets = if let ResetTarget::Offset(expr) = target {
-            offsets::resolve(&admin, *expr, &ends).await?.into_iter().collect_map()
+            offsets::resolve(&admin, *expr, &ends).await?.into_iter().collect()
         } else {
             sources
                 .iter()
                 .filter_map(|(tp, at)| {
                     ends.of(tp).map(|(start, end)| (tp.clone(), at.offset.clamp(start, end)))
                 })
-                .collect_map()
+                .collect()
         };
         if offsets.is_empty() {
             return Err(nothing_to_reset(&group, target, topics));
@@ -245,11 +245,10 @@ async fn source_commits(
             .committed
             .iter()
             .map(|(tp, at)| (tp.clone(), CommittedOffset::at(shifted(at.offset, *by))))
-            .collect_map(),
-        ResetTarget::File { offsets, .. } => offsets
-            .iter()
-            .map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset)))
-            .collect_map(),
+            .collect(),
+        ResetTarget::File { offsets, .. } => {
+            offsets.iter().map(|(tp, offset)| (tp.clone(), CommittedOffset::at(*offset))).collect()
+        }
         ResetTarget::Group(other) => fetch_offsets(admin, other).await?,
     })
 }

@@ -8,7 +8,7 @@ use crate::client::{
 };
 use crate::config::{Layers, Scope, Settings, items};
 use crate::tools::Endpoint;
-use crate::types::{CollectMap as _, TopicName};
+use crate::types::TopicName;
 
 /// The timeout for configs that are needed only for a warning. A hung broker must not block the
 /// change itself.
@@ -25,10 +25,7 @@ pub type Configs = BTreeMap<String, String>;
 
 /// Returns the effective values of `entries`.
 pub fn effective(entries: &[ConfigEntry]) -> Configs {
-    entries
-        .iter()
-        .filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?)))
-        .collect_map()
+    entries.iter().filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
 }
 
 /// Returns the effective values after these changes of the topic. A value that the broker does not
@@ -58,7 +55,7 @@ pub fn effective_after(entries: &[ConfigEntry], changes: &[AlterConfig]) -> Conf
 /// Returns the topic-level overrides among `all`.
 pub fn overrides(all: &[ConfigEntry]) -> Configs {
     let own = all.iter().filter(|entry| entry.source == ConfigSource::Topic);
-    own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect_map()
+    own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
 }
 
 /// Compares two values of a topic config. Brokers normalize whitespace in lists and the case of

@@ -11,7 +11,7 @@ use crate::client::{
 use crate::records::error::Context as _;
 use crate::tools::checkpoint::CheckpointOwner;
 use crate::tools::{ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, TopicName, TopicPartition};
+use crate::types::{TopicName, TopicPartition};
 
 pub(super) type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
 
@@ -96,7 +96,7 @@ pub(super) async fn fetch_offsets(
         return admin.group_offsets(group, None).await;
     }
     let offsets = admin.share_group_offsets(group).await?.into_iter();
-    Ok(offsets.filter_map(|(tp, at)| Some((tp, CommittedOffset::at(at.start?)))).collect_map())
+    Ok(offsets.filter_map(|(tp, at)| Some((tp, CommittedOffset::at(at.start?)))).collect())
 }
 
 pub(super) async fn commit_offsets(

@@ -12,7 +12,7 @@ use crate::tools::read::source::Ranges;
 use crate::tools::write::job::{Guarantee, Job, JobParams};
 use crate::tools::write::target::{CreateSpec, Origin, TargetRules, Targets, find_registry_topic};
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, TopicName};
+use crate::types::TopicName;
 
 /// Returns the schemas of a cluster. It has none if it has neither a registry nor its topic.
 pub(super) fn fetch(
@@ -28,7 +28,7 @@ pub(super) fn fetch(
     let logs =
         from.watermarks_at(&crate::tools::copy::partitions_of(&topic), isolation)?.require_all()?;
     let range = |tp| logs.of(tp).map(|(start, end)| (tp.clone(), start..end));
-    let ranges: Ranges = logs.partitions().filter_map(range).collect_map();
+    let ranges: Ranges = logs.partitions().filter_map(range).collect();
     let mut archive = Archive::default();
     read_records(from, ranges, isolation, reporter, &mut |_, record| {
         archive.apply(record.key.unwrap_or_default(), record.value);

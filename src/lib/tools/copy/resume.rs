@@ -31,7 +31,7 @@ use crate::tools::write::target::{SchemaIdCheck, SplitKeys, Subjects, Target, Ta
 use crate::tools::{
     CancellationToken, Endpoint, Reporter, Side, Silent, ToolError, ToolErrorKind, log_end,
 };
-use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+use crate::types::{Offset, TopicName, TopicPartition};
 
 /// How often a copy that follows looks for new partitions and for a deleted target.
 pub(super) const DISCOVERY_INTERVAL: Duration = Duration::from_secs(2);
@@ -560,8 +560,8 @@ impl<'a> CopyPlan<'a> {
             let end_min = CopyCheckpoint::decode(&at.metadata)?.end_min?;
             Some((at.offset, OffsetMap::ending_at(at.offset, end_min)))
         };
-        let offset_maps =
-            checkpoints.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect_map();
+        let offset_maps: BTreeMap<_, _> =
+            checkpoints.iter().filter_map(|(tp, at)| Some((tp.clone(), ending(at)?))).collect();
 
         let target_of =
             |tp: &TopicPartition| TopicPartition { topic: to.clone(), partition: tp.partition };

@@ -50,7 +50,7 @@ impl<'a> Routes<'a> {
         Arc::new(move |report| lock(&deliveries).on_failure(report))
     }
 
-    pub fn deliveries(&self) -> MutexGuard<'_, DeliveryState> {
+    pub(super) fn deliveries(&self) -> MutexGuard<'_, DeliveryState> {
         lock(&self.deliveries)
     }
 

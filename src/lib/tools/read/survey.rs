@@ -4,6 +4,7 @@
 //! The survey reads the whole log, not the range of the run: a worker that starts at the end must
 //! still know that older records had an optional field.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::client::{Client, Consumer};
 use crate::records::record::{HeaderView, RecordView};
 use crate::tools::offsets::Watermarks;
 use crate::tools::{Reporter, Silent};
-use crate::types::{CollectMap as _, Offset, TopicName};
+use crate::types::{Offset, TopicName};
 
 /// The records to read at the start of one partition, and at the ends of all.
 const SAMPLE_COUNT: usize = 1000;
@@ -39,13 +40,14 @@ pub async fn check_names(
     let logs = timeout(RESPONSE_TIMEOUT, logs_of(client, topics)).await.ok().flatten();
     let Some(logs) = logs.filter(|logs| !logs.is_empty()) else { return Ok(()) };
 
-    let first = logs.iter().take(1).map(|(tp, log)| (tp.clone(), log.clone())).collect_map();
+    let first: BTreeMap<_, _> =
+        logs.iter().take(1).map(|(tp, log)| (tp.clone(), log.clone())).collect();
     let newest_count = (SAMPLE_COUNT / logs.len()).max(10) as i64;
     let newest = logs.iter().map(|(tp, log)| {
         let start = Offset::new(log.end.get() - newest_count).unwrap_or_default();
         (tp.clone(), start.max(log.start)..log.end)
     });
-    let newest = newest.collect_map();
+    let newest: BTreeMap<_, _> = newest.collect();
     let mut source = Source::new(Consumer::new(client), &Silent);
     read(&mut source, first, SAMPLE_COUNT, &mut worker).await;
     read(&mut source, newest, SEARCH_COUNT, &mut worker).await;
@@ -82,7 +84,7 @@ async fn logs_of(client: &Client, topics: &[TopicName]) -> Option<Ranges> {
         let (start, end) = watermarks.of(&tp)?;
         (start < end).then_some((tp, start..end))
     });
-    Some(logs.collect_map())
+    Some(logs.collect())
 }
 
 /// Shows the worker up to `count` records, until it has found all names.

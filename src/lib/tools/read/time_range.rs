@@ -14,7 +14,7 @@ use crate::client::{Client, ClientError, Consumer, Fetched};
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
 use crate::tools::Reporter;
 use crate::tools::offsets::{self, Watermarks};
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 
 /// The timestamps that a range selects. Records without a timestamp count as older than all others.
 #[derive(Clone, Copy, Debug, Default)]
@@ -103,9 +103,9 @@ pub async fn find_ends(
         .into_iter()
         .zip(watermarks.end_offsets())
         .map(|((tp, start), (_, end))| (tp, Search::new(start..end)))
-        .collect_map();
-    let ranges =
-        searches.iter().map(|(tp, search)| (tp.clone(), search.offsets.clone())).collect_map();
+        .collect();
+    let ranges: BTreeMap<_, _> =
+        searches.iter().map(|(tp, search)| (tp.clone(), search.offsets.clone())).collect();
     let mut source = Source::new(Consumer::new(client), reporter);
     source.read(ranges).await?;
     while let Some(event) = source.next_event().await? {
@@ -127,7 +127,7 @@ pub async fn find_ends(
             _ => {}
         }
     }
-    Ok(searches.into_iter().map(|(tp, search)| (tp, search.result())).collect_map())
+    Ok(searches.into_iter().map(|(tp, search)| (tp, search.result())).collect())
 }
 
 /// The search for late records in one partition.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crossterm::event::KeyCode;
 use klog::client::{Cluster, TopicInfo};
 use klog::internal::tools::read::browse::Browser;
-use klog::internal::types::OrderBy as _;
 use klog::types::TopicName;
 use ratatui::Frame;
 use ratatui::style::Style;
@@ -84,7 +83,7 @@ impl Picker {
         let all = self.cluster.iter().flat_map(|cluster| cluster.topics.values());
         let mut shown: Vec<_> =
             all.filter(|topic| topic.name.as_str().to_lowercase().contains(&filter)).collect();
-        shown.order_by(|a, b| (a.internal, &a.name).cmp(&(b.internal, &b.name)));
+        shown.sort_by(|a, b| (a.internal, &a.name).cmp(&(b.internal, &b.name)));
         shown
     }
 

@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use klog::internal::types::CollectMap as _;
 use klog::types::{Offset, TopicPartition};
 
 use super::stdout::ReadLen;
@@ -126,7 +125,7 @@ impl ReadOffsets {
 
     fn by_partition(&self, offsets: &BTreeMap<usize, Offset>) -> BTreeMap<TopicPartition, Offset> {
         let partitions = self.partitions.iter();
-        partitions.filter_map(|(tp, index)| Some((tp.clone(), *offsets.get(index)?))).collect_map()
+        partitions.filter_map(|(tp, index)| Some((tp.clone(), *offsets.get(index)?))).collect()
     }
 }
 

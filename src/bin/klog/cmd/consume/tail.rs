@@ -13,7 +13,6 @@ use klog::internal::tools::offsets::Watermarks;
 use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::backward_search::{ByTime, Tail};
 use klog::internal::tools::read::source::{Plan, Ranges, Source, SourceEvent};
-use klog::internal::types::CollectMap as _;
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::options::Options;
@@ -66,7 +65,7 @@ impl TailSearch {
             let (log_start, end) = ends.of(tp)?;
             Some((tp.clone(), log_start..end))
         };
-        let search = Tail::new(count, tps.iter().filter_map(log).collect_map());
+        let search = Tail::new(count, tps.iter().filter_map(log).collect());
         Ok(TailSearch { search, metadata: session.client.cluster(), copied_bytes: 0 })
     }
 
@@ -188,7 +187,7 @@ async fn fill_placeholders(
     newest: &mut ByTime<OwnedRecord>,
 ) -> anyhow::Result<()> {
     let mut selected: BTreeMap<_, _> =
-        newest.partitions_mut().map(|(tp, records)| (tp.clone(), records)).collect_map();
+        newest.partitions_mut().map(|(tp, records)| (tp.clone(), records)).collect();
     let mut ranges = Ranges::new();
     for (tp, records) in &selected {
         let placeholders = || records.iter().filter(|record| record.is_placeholder());

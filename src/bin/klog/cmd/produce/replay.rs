@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use klog::internal::records::record::InputRecord;
 use klog::internal::tools::CancellationToken;
-use klog::internal::types::OrderBy as _;
 
 use super::sink::Sink;
 use crate::error::{Code, Failure};
@@ -103,7 +102,7 @@ impl Replay {
     ) -> anyhow::Result<bool> {
         let mut held = std::mem::take(&mut self.held);
         self.held_bytes = 0;
-        held.order_by_key(|held| (held.due_ms, held.number));
+        held.sort_by_key(|held| (held.due_ms, held.number));
         for HeldRecord { record, input, number, due_ms } in held {
             let due = self.schedule(due_ms);
             sink.delivery.check()?;

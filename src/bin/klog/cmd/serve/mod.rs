@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
 use klog::internal::cluster::ShutdownSignals;
-use klog::internal::types::CollectMap as _;
 use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;
@@ -251,11 +250,8 @@ fn print_ready(
     let metrics = server.http_address().map(|address| format!("http://{address}/metrics"));
     let url = registry.map(|registry| &registry.url);
     if out.json {
-        let more = server
-            .listeners()
-            .skip(1)
-            .map(|(name, address)| (name, address.to_string()))
-            .collect_map();
+        let more: BTreeMap<_, _> =
+            server.listeners().skip(1).map(|(name, address)| (name, address.to_string())).collect();
         let ready = Ready {
             id: id.get(),
             address: address.to_string(),

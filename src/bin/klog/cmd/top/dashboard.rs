@@ -9,7 +9,6 @@ use klog::internal::console::sampler::{
 };
 use klog::internal::tools::admin::lag::TotalLag;
 use klog::internal::tools::admin::lag_age::format_age;
-use klog::internal::types::OrderBy as _;
 use klog::types::{BrokerId, Offset, TopicPartition};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -214,7 +213,7 @@ fn topic_rows(before: Option<&Sample>, now: &Sample, seconds: Option<f64>) -> Ve
         let earlier = before.and_then(|before| before.topics.get(&topic.info.name));
         rows.push(TopicRow::new(earlier, topic, seconds));
     }
-    rows.order_by(|a, b| {
+    rows.sort_by(|a, b| {
         sort_key(b.records_per_second)
             .total_cmp(&sort_key(a.records_per_second))
             .then_with(|| a.name.cmp(&b.name))
@@ -234,7 +233,7 @@ fn group_rows(before: Option<&Sample>, now: &Sample) -> Vec<GroupRow> {
     }
     // A lag that is unknown or partial comes before the groups that have caught up.
     let rank = |lag: TotalLag| (lag.value().unwrap_or(0), lag.is_partial, lag.counted);
-    rows.order_by(|a, b| {
+    rows.sort_by(|a, b| {
         rank(b.sample.lag).cmp(&rank(a.sample.lag)).then_with(|| a.name.cmp(&b.name))
     });
     rows

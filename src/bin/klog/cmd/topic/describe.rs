@@ -12,7 +12,6 @@ use klog::internal::tools::admin::health::{
     BrokerHealth, BrokerState, Trouble, diagnose, probe_brokers,
 };
 use klog::internal::tools::admin::replicas::{self, ReplicaState};
-use klog::internal::types::CollectMap as _;
 use klog::types::{BrokerId, PartitionIndex, TopicPartition};
 use serde::Serialize;
 
@@ -397,7 +396,7 @@ async fn offsets(
     let results =
         session.client.admin().within(DETAILS_TIMEOUT).list_offsets(&request, isolation).await?;
     let offset = |listed: ListedOffset| listed.offset.map(|offset| offset.get());
-    Ok(results.into_iter().map(|(tp, listed)| (tp, listed.ok().and_then(offset))).collect_map())
+    Ok(results.into_iter().map(|(tp, listed)| (tp, listed.ok().and_then(offset))).collect())
 }
 
 /// Returns the configs of each topic, and the errors for topics that could not be described.

@@ -9,7 +9,6 @@ use klog::client::{Isolation, OffsetSpec, TopicInfo};
 use klog::internal::records::time::now_ms;
 use klog::internal::tools::admin::lag_age::format_age;
 use klog::internal::tools::admin::{groups, replicas};
-use klog::internal::types::CollectMap as _;
 use klog::types::{BrokerId, TopicName, TopicPartition, WallMs};
 use serde::Serialize;
 
@@ -300,7 +299,7 @@ fn record_counts(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeM
         let sum = counts.entry(tp.topic.clone()).or_insert(Some(0));
         *sum = sum.zip(count).map(|(sum, count)| sum + count);
     }
-    counts.into_iter().filter_map(|(topic, count)| Some((topic, count?))).collect_map()
+    counts.into_iter().filter_map(|(topic, count)| Some((topic, count?))).collect()
 }
 
 fn partitions_of(topic: &TopicInfo) -> impl Iterator<Item = TopicPartition> + '_ {
@@ -332,7 +331,7 @@ fn sizes(session: &Session, topics: &[TopicInfo], out: Output) -> BTreeMap<Topic
         topic.partitions.iter().all(|partition| all_responded(&partition.replicas))
     };
     let mut sizes: BTreeMap<TopicName, u64> =
-        topics.iter().filter(is_complete).map(|topic| (topic.name.clone(), 0)).collect_map();
+        topics.iter().filter(is_complete).map(|topic| (topic.name.clone(), 0)).collect();
     for partition in dirs.iter().flat_map(|dir| &dir.partitions) {
         if let Some(size) = sizes.get_mut(&partition.tp.topic) {
             *size += u64::try_from(partition.bytes).unwrap_or(0);

@@ -7,7 +7,6 @@ use klog::internal::client::concurrently;
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::records::time::format_time;
 use klog::internal::tools::offsets::{self, Watermarks};
-use klog::internal::types::CollectMap as _;
 use klog::types::{LeaderEpoch, TopicPartition};
 use serde::{Serialize, Serializer};
 
@@ -139,7 +138,7 @@ fn run(args: OffsetsArgs, ctx: &Context) -> anyhow::Result<()> {
         let found = session.resolve_offsets(*position, &watermarks)?;
         lookups.push((
             label.clone(),
-            found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect_map(),
+            found.into_iter().map(|(tp, offset)| (tp, Some(offset.get()))).collect(),
         ));
     }
     if let Some(epoch) = epoch {

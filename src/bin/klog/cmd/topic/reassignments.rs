@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klog::client::{PartitionInfo, Reassignment, TopicInfo};
-use klog::internal::types::CollectMap as _;
 use klog::types::TopicPartition;
 
 use crate::session::Session;
@@ -45,7 +44,7 @@ impl Reassignments {
                 .flatten()
                 .flatten()
                 .map(|reassignment| (reassignment.tp.clone(), reassignment))
-                .collect_map(),
+                .collect(),
         )
     }
 

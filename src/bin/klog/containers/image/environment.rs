@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 
 use klog::internal::config::properties;
 use klog::internal::config::{Settings, items, start_key, text};
-use klog::internal::types::{CollectMap as _, OrderBy as _};
 
 use super::bitnami;
 use super::mounts::Mounts;
@@ -57,7 +56,7 @@ impl Environment {
             (is_set && is_ours && !is_service_link(&name, &value.to_string_lossy()))
                 .then_some((name, value))
         });
-        Environment { variables: relevant.collect_map(), mounts: None }
+        Environment { variables: relevant.collect(), mounts: None }
     }
 
     /// Reads a text file of the container.
@@ -166,13 +165,13 @@ impl Environment {
             .filter_map(|name| Some((name, key_of(name)?)))
             .collect();
         // The last variable for a key wins.
-        names.order_by_key(|(name, key)| (alias_of(key).is_none(), name.starts_with("KAFKA_CFG_")));
+        names.sort_by_key(|(name, key)| (alias_of(key).is_none(), name.starts_with("KAFKA_CFG_")));
         let by_key: BTreeMap<String, &str> = names
             .into_iter()
             .map(|(name, key)| {
                 (alias_of(&key).map_or_else(|| with_listener(key, &listeners), str::to_owned), name)
             })
-            .collect_map();
+            .collect();
 
         let mut variables = Vec::new();
         for (key, name) in by_key {
@@ -206,7 +205,7 @@ impl Environment {
         let mut names: Vec<String> = listeners
             .filter_map(|listener| Some(listener.split_once("://")?.0.to_ascii_lowercase()))
             .collect();
-        names.order_by_key(|name| Reverse(name.len()));
+        names.sort_by_key(|name| Reverse(name.len()));
         names
     }
 }

@@ -11,7 +11,7 @@ use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::config::{ConfigLayer, Entry, Kind, Layers, Scope, Settings, cordon, keys};
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
-use crate::types::{BrokerId, CollectMap as _, default_min_isr};
+use crate::types::{BrokerId, default_min_isr};
 
 use super::NOT_AUTHORIZED;
 
@@ -183,7 +183,7 @@ pub async fn alter(
 
     // If two names resolve to the same resource, the response uses the first.
     let names: BTreeMap<&Resource, &(i8, String)> =
-        sent.iter().rev().map(|(resource, name)| (resource, name)).collect_map();
+        sent.iter().rev().map(|(resource, name)| (resource, name)).collect();
     let command = Command::AlterConfigs { changes, validate_only };
     match cx.node.controller_client.control(command).await {
         Ok(Reply::Altered(altered)) => {

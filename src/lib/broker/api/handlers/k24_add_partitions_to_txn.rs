@@ -13,7 +13,7 @@ use crate::protocol::api::k24_add_partitions_to_txn::{
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
-use crate::types::{OrderBy as _, TopicName, TopicPartition, limits};
+use crate::types::{TopicName, TopicPartition, limits};
 
 use super::downgrade_fenced;
 
@@ -114,7 +114,7 @@ async fn handle_batch(
             return response;
         }
         let mut done = tasks.join_all().await;
-        done.order_by_key(|(nth, _)| *nth);
+        done.sort_by_key(|(nth, _)| *nth);
         response.results_by_transaction.extend(done.into_iter().map(|(_, result)| result));
     }
 }

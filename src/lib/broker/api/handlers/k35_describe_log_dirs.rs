@@ -13,7 +13,6 @@ use crate::protocol::api::k35_describe_log_dirs::{
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
-use crate::types::OrderBy as _;
 use crate::types::limits::TOPIC_NAME_LEN_MAX;
 
 use super::log_dir;
@@ -78,7 +77,7 @@ fn describe_topics(table: &Table, requested: Option<&[RequestTopic]>) -> Vec<Res
     }
 
     let topics = topics.into_iter().map(|(name, mut partitions)| {
-        partitions.order_by_key(|partition| partition.partition_index);
+        partitions.sort_by_key(|partition| partition.partition_index);
         ResponseTopic { name, partitions }
     });
     topics.collect()

@@ -14,7 +14,6 @@ use crate::protocol::api::k37_create_partitions::{
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
-use crate::types::CollectMap as _;
 
 use super::{NOT_AUTHORIZED, OVER_QUOTA};
 
@@ -42,7 +41,7 @@ pub async fn handle(
     let Mutations { allowed, throttled, mut charge } =
         cx.node.quotas.mutate(cx, authorized, version >= QUOTA_ERROR_FROM, count);
     let added_counts: BTreeMap<String, usize> =
-        allowed.iter().map(|topic| (topic.name.clone(), count(topic))).collect_map();
+        allowed.iter().map(|topic| (topic.name.clone(), count(topic))).collect();
 
     let topics = allowed.into_iter().map(new_partitions).collect();
     let command = Command::CreatePartitions { topics, validate_only };

@@ -10,7 +10,6 @@ use crate::protocol::api::k48_describe_client_quotas::{
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::{AclOperation, EntityName, Quota, QuotaEntity, QuotaKey};
-use crate::types::CollectMap as _;
 
 use super::NOT_AUTHORIZED;
 
@@ -81,7 +80,7 @@ fn only_entity(filter: &BTreeMap<&str, Match>) -> Option<QuotaEntity> {
 }
 
 fn matches(entity: &QuotaEntity, filter: &BTreeMap<&str, Match>, strict: bool) -> bool {
-    let parts: BTreeMap<&str, &EntityName> = entity.parts().collect_map();
+    let parts: BTreeMap<&str, &EntityName> = entity.parts().collect();
     let has = |(kind, filter): (&&str, &Match)| match (parts.get(kind), filter) {
         (None, _) => false,
         (Some(_), Match::Any) => true,

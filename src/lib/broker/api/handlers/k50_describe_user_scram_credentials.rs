@@ -10,7 +10,6 @@ use crate::protocol::api::k50_describe_user_scram_credentials::{
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::{AclOperation, Credential, Mechanism};
-use crate::types::OrderBy as _;
 
 /// Lists each user's mechanisms and iteration counts, never salts or keys. Every named user gets a
 /// result.
@@ -67,7 +66,7 @@ fn found(user: &str, credentials: &[(Mechanism, Credential)]) -> ResponseResult 
         iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),
     };
     let mut credential_infos: Vec<ResponseCredentialInfo> = credentials.iter().map(info).collect();
-    credential_infos.order_by_key(|info| info.mechanism);
+    credential_infos.sort_by_key(|info| info.mechanism);
     ResponseResult {
         user: user.to_owned(),
         error_code: 0,

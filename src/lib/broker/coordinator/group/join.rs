@@ -3,6 +3,8 @@
 //!
 //! The rules follow Kafka's `classicGroupJoin` methods (KIP-62, KIP-345, KIP-394, KIP-814).
 
+use std::collections::BTreeMap;
+
 use super::appends::Completion;
 use super::context::StepContext;
 use super::event::{
@@ -11,7 +13,6 @@ use super::event::{
 use super::members::Member;
 use super::state::{Group, PendingMember, Phase};
 use super::timers::Timer;
-use crate::types::CollectMap as _;
 use crate::types::limits::{MEMBER_ID_AWAITED_MS_MAX, MEMBER_ID_PROMISED_MS_MAX};
 
 /// The maximum length of the client id or instance id that prefixes a member id.
@@ -281,8 +282,8 @@ impl Group {
             return;
         }
         self.queued_rejoins = Some(Vec::new());
-        let assignments =
-            self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect_map();
+        let assignments: BTreeMap<_, _> =
+            self.members.iter().map(|m| (m.id.clone(), m.assignment.clone())).collect();
         let records = self.take_records_to_write(&assignments);
         cx.append(records, Completion::StaticRejoin { group: self.id.clone(), rejoins });
     }

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::types::CollectMap as _;
-
 use super::appends::Completion;
 use super::context::StepContext;
 use super::event::{Generation, GroupError, MemberId, Reply, Sync, SyncReply, Ticket};
@@ -75,7 +73,7 @@ impl Group {
     }
 
     fn write_assignments(&mut self, cx: &mut StepContext<'_>, assignments: Vec<(MemberId, Bytes)>) {
-        let assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect_map();
+        let assignments: BTreeMap<MemberId, Bytes> = assignments.into_iter().collect();
         self.is_written = true;
         let records = self.take_records_to_write(&assignments);
         cx.append(

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::environment::Environment;
 use super::member::Member;
 use crate::protocol::api::k76_share_group_heartbeat::ResponseTopicPartition;
-use crate::types::{OrderBy as _, TopicId};
+use crate::types::TopicId;
 
 /// Returns the assignment of member `id`, which subscribes to `topics`, ordered by topic id.
 ///
@@ -39,7 +39,7 @@ pub fn assign(
             partitions: partitions.into_iter().collect(),
         });
     }
-    assignment.order_by_key(|topic| topic.topic_id);
+    assignment.sort_by_key(|topic| topic.topic_id);
     assignment
 }
 

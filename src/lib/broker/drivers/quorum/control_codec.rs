@@ -1,6 +1,8 @@
 //! Converts controller commands, heartbeats and their results to and from the inter-broker Control
 //! request and response.
 
+use std::collections::BTreeMap;
+
 use crate::broker::controller::{
     BrokerRef, Command, ControllerError, CredentialChange, Ineligibility, IsrChange,
     IsrChangeResult, LogCondition, NewTopic, Registration, Reply, SaltedPassword,
@@ -13,9 +15,7 @@ use crate::protocol::api::k30001_control::{
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::Mechanism;
-use crate::types::{
-    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, PartitionIndex, ProducerId,
-};
+use crate::types::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, ProducerId};
 
 use super::controller_request::{BrokerHeartbeat, CommandResult, Intent};
 
@@ -232,7 +232,7 @@ fn registration_of(register: Register) -> Option<Registration> {
             .listeners
             .into_iter()
             .map(|Listener { name, address }| (name, (address.host, address.port)))
-            .collect_map(),
+            .collect(),
         internal: address(register.internal),
         rack: register.rack,
         min_in_sync: u32::try_from(register.min_in_sync).ok().filter(|min| *min > 0),
@@ -329,8 +329,8 @@ pub(super) fn reply_of(
     }
 
     let Command::AlterPartitions { from, changes } = command else { return None };
-    let changes =
-        changes.iter().map(|change| ((change.topic, change.index.get()), change)).collect_map();
+    let changes: BTreeMap<_, _> =
+        changes.iter().map(|change| ((change.topic, change.index.get()), change)).collect();
     let results = response.altered.iter().filter_map(|result| {
         let change = changes.get(&(result.topic, result.index))?;
         Some(isr_result(metadata, from.broker, change, result))

@@ -26,8 +26,7 @@ use crate::protocol::api::k30012_describe_logs::{
     DescribeLogsRequest, DescribeLogsResponse, EpochStart, RequestPartition, ResponseLog,
 };
 use crate::types::{
-    BrokerEpoch, BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicId,
-    TopicPartition, Uuid,
+    BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition, Uuid,
 };
 
 use super::ControllerClient;
@@ -98,7 +97,7 @@ impl Elections {
                     .then(|| outage.recoverable_since.unwrap_or(now));
                 (partition.key(), Outage { recoverable_since, ..outage })
             };
-            outages = offline.iter().map(updated).collect_map();
+            outages = offline.iter().map(updated).collect();
             let enabled = self.topics_with_unclean_elections(&snapshot.image, &offline);
             let (electable, stuck): (Vec<_>, Vec<_>) = offline.into_iter().partition(|partition| {
                 enabled.contains(&partition.topic) || partition.is_recoverable(&snapshot.image)

@@ -33,7 +33,7 @@ use crate::protocol::codec::Records;
 use crate::protocol::error::ErrorCode;
 use crate::protocol::records::split_batches;
 use crate::types::backoff::{self, Backoff};
-use crate::types::{BrokerId, Clock as _, CollectMap as _, LeaderEpoch, Offset, Tick, WallMs};
+use crate::types::{BrokerId, Clock as _, LeaderEpoch, Offset, Tick, WallMs};
 
 use super::Replicator;
 use super::session::{FetchLimits, FollowerSession, Key, PartitionFetch};
@@ -415,7 +415,7 @@ impl Fetcher {
         let requested: BTreeMap<Key, PartitionFetch> = keys(&response)
             .into_iter()
             .filter_map(|key| Some((key, *self.session.sent(&key)?)))
-            .collect_map();
+            .collect();
         self.handle_response(response, &requested).await;
         true
     }
@@ -440,7 +440,7 @@ impl Fetcher {
         Branch::FreshPartitionsFetched.reach();
         self.flush().await;
         let requested: BTreeMap<Key, PartitionFetch> =
-            fresh.iter().filter_map(|key| Some((*key, *self.fetchable.get(key)?))).collect_map();
+            fresh.iter().filter_map(|key| Some((*key, *self.fetchable.get(key)?))).collect();
         let limits = self.limits(0);
         let request = self.session.sessionless_request(
             &requested,

@@ -14,7 +14,7 @@ use crate::broker::runtime::supervisor::joined;
 use crate::broker::storage::isr_proposals::IsrProposal;
 use crate::broker::storage::partition::PartitionSet;
 use crate::host::{self, JoinSet};
-use crate::types::{BrokerId, Clock as _, CollectMap as _};
+use crate::types::{BrokerId, Clock as _};
 
 use super::Replicator;
 
@@ -98,7 +98,7 @@ impl Replicator {
             .into_iter()
             .flatten()
             .map(|result| ((result.topic, result.index), result.outcome))
-            .collect_map();
+            .collect();
         let table = self.partitions.table();
         let tick = self.clock.tick();
         let mut status = BatchOutcome::Settled;

@@ -13,7 +13,7 @@ use crate::protocol::records::{
     Attributes, BatchBuilder, BatchHeader, BatchMut, BatchOptions, BatchView, Compression,
     DecompressedBatch, Header, ProducerStamp, RecordError, TimestampType,
 };
-use crate::types::{CollectMap as _, WallMs};
+use crate::types::WallMs;
 
 /// The latest offset of each key in the dirty part of a log.
 ///
@@ -141,10 +141,7 @@ impl AbortedRanges {
     /// Indexes the given transactions.
     pub fn new(aborted: &[AbortedTxn]) -> AbortedRanges {
         AbortedRanges {
-            ranges: aborted
-                .iter()
-                .map(|txn| ((txn.producer_id, txn.first), txn.last))
-                .collect_map(),
+            ranges: aborted.iter().map(|txn| ((txn.producer_id, txn.first), txn.last)).collect(),
         }
     }
 

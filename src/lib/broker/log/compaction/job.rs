@@ -36,7 +36,7 @@ use crate::broker::log::{AbortedTxn, Log, LogConfig, LogError, ReadError};
 use crate::host;
 use crate::os::{LogFile, remove_tree, sync_dir};
 use crate::protocol::records::{BatchView, split_batches};
-use crate::types::{CollectMap as _, Offset, WallMs};
+use crate::types::{Offset, WallMs};
 
 /// The subdirectory in which replacement segments are written.
 pub const COMPACTING: &str = "compacting";
@@ -726,9 +726,7 @@ impl Log {
             delete_retention_ms: self.config.topic.delete_retention_ms,
             keeps_tombstones: false,
             aborted: AbortedRanges::new(aborted),
-            last_of_producers: producers
-                .map(|(id, producer)| (*id, last_of(producer)))
-                .collect_map(),
+            last_of_producers: producers.map(|(id, producer)| (*id, last_of(producer))).collect(),
             last: end.get().checked_sub(1),
         }
     }

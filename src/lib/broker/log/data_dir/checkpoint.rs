@@ -13,7 +13,7 @@ use crc_fast::crc32_iscsi as crc32c;
 use super::io_at;
 use crate::broker::log::error::check_version;
 use crate::broker::log::{Checkpoint, DataDirError, Offsets};
-use crate::types::{CollectMap as _, Offset, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 const CHECKSUM_ENTRY: &str = "klog:crc32c 0 ";
 
@@ -49,7 +49,7 @@ fn parse(text: &str) -> Option<Offsets> {
     let version = lines.next()?;
     let count = lines.next()?.parse::<usize>().ok()?;
     (version == "0" && lines.clone().count() == count)
-        .then(|| lines.filter_map(parse_entry).collect_map())
+        .then(|| lines.filter_map(parse_entry).collect())
 }
 
 fn parse_entry(line: &str) -> Option<(TopicPartition, Offset)> {

@@ -22,7 +22,7 @@ use crate::os::{
     sync_all, sync_dir, write_file,
 };
 use crate::types::files::{self, BOOT, CLEAN, LOCK, META, OPENING};
-use crate::types::{BrokerId, Offset, OrderBy as _, TopicId, TopicPartition, Uuid};
+use crate::types::{BrokerId, Offset, TopicId, TopicPartition, Uuid};
 
 /// One offset per partition, as stored in a checkpoint file.
 pub type Offsets = BTreeMap<TopicPartition, Offset>;
@@ -313,7 +313,7 @@ impl DataDir {
                 found.push(FoundPartition { topic_id, tp, dir });
             }
         }
-        found.order_by(|a, b| a.tp.cmp(&b.tp));
+        found.sort_by(|a, b| a.tp.cmp(&b.tp));
         Ok(found)
     }
 

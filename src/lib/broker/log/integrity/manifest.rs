@@ -30,7 +30,7 @@ use crate::broker::log::segment::MaxTimestamp;
 use crate::broker::log::{Log, LogError, Shutdown, partition_of};
 use crate::host;
 use crate::os::{is_disk_full, read_optional, write_file};
-use crate::types::{CollectMap as _, LeaderEpoch, Offset, TopicId};
+use crate::types::{LeaderEpoch, Offset, TopicId};
 
 /// The file's name in a partition directory. Apache Kafka ignores it.
 pub(crate) const MANIFEST: &str = "klog-manifest";
@@ -317,7 +317,7 @@ impl Log {
             dense_from: self.integrity.dense_from,
             epochs_from: self.integrity.epochs_from,
             epochs: self.epochs.clone(),
-            segments: entries.collect_map(),
+            segments: entries.collect(),
         }
     }
 

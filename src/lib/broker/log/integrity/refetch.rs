@@ -18,7 +18,7 @@ use super::repair::{OldSegment, RepairError, RepairJob};
 use crate::broker::log::segment::FileKind;
 use crate::os::LogFile;
 use crate::protocol::records::{MAGIC_AT, PREFIX_LEN, split_batches};
-use crate::types::{Offset, OrderBy as _};
+use crate::types::Offset;
 
 /// Another replica's response to a read for repair.
 #[derive(Clone, Debug)]
@@ -191,7 +191,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         let first = current_in_sync.unwrap_or(0);
         let count = self.peers.len();
         let mut order: Vec<usize> = (0..count).map(|i| (first + i) % count).collect();
-        order.order_by_key(|i| !self.peers[*i].is_in_sync);
+        order.sort_by_key(|i| !self.peers[*i].is_in_sync);
 
         let mut after_gap = Vec::new();
         for i in order {

@@ -32,7 +32,7 @@ use crate::broker::log::{Log, LogError};
 use crate::os::{LogFile, disk_space, remove_tree, sync_dir};
 use crate::protocol::records::BatchView;
 use crate::types::files::QUARANTINE;
-use crate::types::{Offset, OrderBy as _, WallMs};
+use crate::types::{Offset, WallMs};
 
 /// How many damaged files a partition keeps. The oldest are deleted first.
 const QUARANTINED_MAX: usize = 4;
@@ -135,7 +135,7 @@ impl RepairJob {
 
         sync_dir(&work)?;
         // Damaged segments are swapped last, so that an interrupted swap is repeated as a whole.
-        output.segments.order_by_key(|new| new.damaged_file == Some(FileKind::Log));
+        output.segments.sort_by_key(|new| new.damaged_file == Some(FileKind::Log));
         Ok(output)
     }
 

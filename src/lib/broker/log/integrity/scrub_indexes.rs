@@ -10,7 +10,7 @@ use crate::broker::log::segment::index::{
     AbortedTxn, OffsetEntry, TimeEntry, checksum_of, read_entries,
 };
 use crate::protocol::records::{BatchView, ControlType};
-use crate::types::{CollectMap as _, Offset};
+use crate::types::Offset;
 
 /// The expected properties of the indexes.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +80,7 @@ impl IndexChecker {
                 .iter()
                 .map(AbortedTxn::from_bytes)
                 .map(|txn| (txn.last, txn))
-                .collect_map(),
+                .collect(),
             open: BTreeMap::new(),
             markers: BTreeMap::new(),
             max_timestamp: -1,

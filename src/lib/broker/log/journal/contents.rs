@@ -16,7 +16,7 @@ use crate::broker::log::segment::FileKind;
 use crate::broker::log::topic_id;
 use crate::protocol::records::{BatchView, PREFIX_LEN, split_batches};
 use crate::types::files::{JOURNAL_MARKER, JOURNALED, JOURNALS};
-use crate::types::{Offset, OrderBy as _, TopicId, TopicPartition};
+use crate::types::{Offset, TopicId, TopicPartition};
 
 /// Separates the runs of a [`Tail`]. It is no valid start of a batch.
 const RUN_END: [u8; PREFIX_LEN] = [0; PREFIX_LEN];
@@ -69,7 +69,7 @@ impl JournalContents {
         for (name, bytes) in &stored {
             files.push((*name, bytes.len(), frame::read_frames(bytes, first_number)?));
         }
-        files.order_by_key(|(_, _, frames)| frames.file_number);
+        files.sort_by_key(|(_, _, frames)| frames.file_number);
 
         let mut tails = BTreeMap::new();
         let mut damage_count = 0;

@@ -17,8 +17,8 @@ use crate::broker::log::segment::{FileKind, FileLens};
 use crate::broker::log::{LogError, Shutdown};
 use crate::os::{LogFile, remove_tree, sync_dir};
 use crate::protocol::records::{BatchHeader, HEADER_LEN};
+use crate::types::Offset;
 use crate::types::files::{self, JOURNALED, LEADER_EPOCHS, PARTITION_METADATA, SPARE};
-use crate::types::{CollectMap as _, Offset};
 
 /// The directory in which a repair builds its replacements.
 pub(in crate::broker::log) const REPAIRING: &str = "repairing";
@@ -175,7 +175,7 @@ fn read_listing(dir: &Path) -> Result<Listing, LogError> {
     listing.logless = listing
         .segments
         .extract_if(.., |base, _| !FileKind::Log.path(dir, *base).exists())
-        .collect_map();
+        .collect();
     Ok(listing)
 }
 

@@ -22,7 +22,7 @@ use super::{Divergence, Message, NotLeader, Output, Progress, QuorumConfig, Raft
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
 use crate::os::Disk;
-use crate::types::{BrokerId, CollectMap as _, limits};
+use crate::types::{BrokerId, limits};
 use changes::{kind_from_wire, to_conf_change};
 use reports::Reports;
 use startup::StartupWait;
@@ -692,7 +692,7 @@ impl<D: Disk> Quorum<D> {
             voters: self.voters(),
             learners: self.learners(),
             progress: if leads {
-                raft.prs().iter().filter_map(progress).collect_map()
+                raft.prs().iter().filter_map(progress).collect()
             } else {
                 BTreeMap::new()
             },

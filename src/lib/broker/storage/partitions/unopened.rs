@@ -8,7 +8,7 @@ use crate::broker::log::Removal;
 use crate::broker::runtime::lock::MutexExt as _;
 use crate::broker::storage::capacity::open_replicas_max;
 use crate::broker::telemetry::notices::FileOperation;
-use crate::types::{OrderBy as _, PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::checkpoints::{CheckpointedOffsets, DirectoryScan};
 use super::{MissingReplica, Opened, Partitions};
@@ -103,7 +103,7 @@ impl Partitions {
             return;
         }
 
-        missing.order_by_key(|replica| {
+        missing.sort_by_key(|replica| {
             (!replica.topic.name.is_internal(), replica.topic.partitions.len())
         });
         let internal_count = missing.partition_point(|replica| replica.topic.name.is_internal());

@@ -28,8 +28,8 @@ use crate::protocol::error::ErrorCode;
 use crate::protocol::records::{BatchView, split_batches};
 use crate::types::backoff::{self, Backoff};
 use crate::types::{
-    BrokerId, CollectMap as _, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition,
-    Uuid, join_host_port, limits,
+    BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicName, TopicPartition, Uuid, join_host_port,
+    limits,
 };
 
 /// How long a partition waits for a topic that is missing from the metadata.
@@ -800,7 +800,7 @@ fn topic_names(fetches: &[(TopicPartition, PartitionFetch)]) -> BTreeMap<Uuid, T
         .chunk_by(|(_, a), (_, b)| a.params.topic_id == b.params.topic_id)
         .filter_map(<[_]>::first)
         .map(|(tp, fetch)| (fetch.params.topic_id, tp.topic.clone()))
-        .collect_map()
+        .collect()
 }
 
 /// Records a success for each partition that an incremental response omitted as unchanged.

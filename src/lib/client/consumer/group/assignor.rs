@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::client::Assignor;
 use crate::protocol::codec::{DecodeError, Reader, Version, Wire, Writer};
 use crate::protocol::consumer_protocol::{Subscription, get_partitions, put_partitions};
-use crate::types::{CollectMap as _, OrderBy as _, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{PartitionIndex, TopicName, TopicPartition};
 
 const V0: Version = Version { number: 0, flexible: false };
 
@@ -49,11 +49,11 @@ pub(super) fn assign(
     let mut members: Vec<&MemberSubscription> = members.iter().collect();
     // Static members come first, ordered by instance id, so that they get the same partitions after
     // a restart.
-    members.order_by_key(|member| {
+    members.sort_by_key(|member| {
         (member.instance_id.is_none(), member.instance_id.clone(), member.id.clone())
     });
     let mut assignment: Assignment =
-        members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect_map();
+        members.iter().map(|member| (member.id.clone(), BTreeSet::new())).collect();
     match assignor {
         Assignor::Range => range(&members, partitions_count, &mut assignment),
         Assignor::RoundRobin => round_robin(&members, partitions_count, &mut assignment),
@@ -177,7 +177,7 @@ fn claims(
             }
         }
     }
-    best.into_iter().filter_map(|(tp, (_, owner))| Some((tp, owner?))).collect_map()
+    best.into_iter().filter_map(|(tp, (_, owner))| Some((tp, owner?))).collect()
 }
 
 /// Balances the partitions as far as the subscriptions allow, while moving few of them.
@@ -199,7 +199,7 @@ fn sticky(
                     .collect(),
             )
         })
-        .collect_map();
+        .collect();
 
     let mut unassigned: Vec<TopicPartition> = Vec::new();
     for (topic, count) in topics {
@@ -219,7 +219,7 @@ fn sticky(
     }
 
     // Partitions with the fewest subscribers are assigned first.
-    unassigned.order_by_key(|tp| subscribers.get(&tp.topic).map_or(0, Vec::len));
+    unassigned.sort_by_key(|tp| subscribers.get(&tp.topic).map_or(0, Vec::len));
     for tp in unassigned {
         let Some(subscriber) = least_loaded(subscribers.get(&tp.topic), assignment) else {
             continue;
@@ -239,7 +239,7 @@ fn least_loaded(subscribers: Option<&Vec<&str>>, assignment: &Assignment) -> Opt
 fn balance(subscribers: &BTreeMap<&TopicName, Vec<&str>>, assignment: &mut Assignment) {
     loop {
         let mut by_load: Vec<String> = assignment.keys().cloned().collect();
-        by_load.order_by_key(|member| {
+        by_load.sort_by_key(|member| {
             std::cmp::Reverse(assignment.get(member).map_or(0, BTreeSet::len))
         });
         let step =

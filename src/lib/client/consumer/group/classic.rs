@@ -25,7 +25,7 @@ use crate::protocol::api::k12_heartbeat::HeartbeatRequest;
 use crate::protocol::api::k14_sync_group::{RequestAssignment, SyncGroupRequest};
 use crate::protocol::consumer_protocol::{Subscription, decode_assignment, encode_assignment};
 use crate::protocol::error::ErrorCode;
-use crate::types::{BrokerId, CollectMap as _, TopicName, TopicPartition};
+use crate::types::{BrokerId, TopicName, TopicPartition};
 
 /// After this many heartbeats without a rebalance, no other member is still revoking partitions for
 /// this one.
@@ -466,7 +466,7 @@ impl ClassicProtocol {
             .map(|name| {
                 (name.clone(), cluster.topics.get(name).map_or(0, |topic| topic.partitions.len()))
             })
-            .collect_map())
+            .collect())
     }
 
     /// Returns whether the subscribed topics have changed or, on the leader, the partition count of

@@ -20,7 +20,7 @@ use crate::protocol::api::k68_consumer_group_heartbeat::{
 };
 use crate::protocol::error::ErrorCode;
 use crate::types::backoff::Backoff;
-use crate::types::{CollectMap as _, PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
 /// The feature that [`ClientError::Unsupported`] names if a broker supports only classic groups.
 pub const CONSUMER_PROTOCOL: &str = "the consumer group protocol (KIP-848)";
@@ -205,7 +205,7 @@ impl ConsumerProtocol {
                 .topics
                 .values()
                 .filter_map(|topic| Some((topic.id?, topic.name.clone())))
-                .collect_map()
+                .collect()
         };
         let mut names = cached_names();
         // A topic that is revoked entirely may have been recreated. If commits go by name, the

@@ -14,7 +14,7 @@ use crate::protocol::api::k78_share_fetch::{
 use crate::protocol::api::k79_share_acknowledge::{
     ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicPartition};
+use crate::types::{BrokerId, TopicPartition};
 
 const OPEN_EPOCH: i32 = 0;
 const CLOSE_EPOCH: i32 = -1;
@@ -357,7 +357,7 @@ impl Locks {
         check_crcs: bool,
     ) -> Result<ShareRecords, ClientError> {
         ClientError::check(|| self.tp.to_string(), data.error_code, data.error_message)?;
-        data.acquired_records.order_by_key(|range| range.first_offset);
+        data.acquired_records.sort_by_key(|range| range.first_offset);
         let batches = data.records.bytes().cloned().unwrap_or_default();
         let records =
             ShareRecords::decode(&self.tp, origin, batches, &data.acquired_records, check_crcs)?;
@@ -383,7 +383,7 @@ impl Locks {
     /// merged.
     fn send(&mut self, is_renewal: bool) -> Option<Vec<AcknowledgementBatch>> {
         let (count, ranges) = if is_renewal {
-            (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect_map())
+            (0, self.renewable.iter().map(|offset| (*offset, (*offset, RENEW))).collect())
         } else {
             let count = self.pending_count();
             (count, std::mem::take(&mut self.pending))

@@ -10,7 +10,7 @@ use crate::client::{ClientConfig, ClientError, Cluster, ErrorCode};
 use crate::host::Instant;
 use crate::protocol::api::k78_share_fetch::ShareFetchRequest;
 use crate::protocol::api::k79_share_acknowledge::ShareAcknowledgeRequest;
-use crate::types::{BrokerId, CollectMap as _, OrderBy as _, TopicName};
+use crate::types::{BrokerId, TopicName};
 
 /// A waiting fetch delays its session's acknowledgements and reserves part of the record limit, so
 /// it must be short.
@@ -142,7 +142,7 @@ impl State {
     /// are known.
     pub fn route(&mut self, cluster: &Cluster, topics: &[TopicName]) -> bool {
         let mut leaders: BTreeMap<BrokerId, BTreeMap<_, _>> =
-            self.sessions.keys().map(|broker| (*broker, BTreeMap::new())).collect_map();
+            self.sessions.keys().map(|broker| (*broker, BTreeMap::new())).collect();
         self.routing_error = None;
         for name in topics {
             let Some(topic) = cluster.topics.get(name) else {
@@ -216,7 +216,7 @@ impl State {
             }
         }
 
-        waiting.order_by_key(|(_, session)| session.fetch_id);
+        waiting.sort_by_key(|(_, session)| session.fetch_id);
         for (sessions_left, (broker, session)) in (1..=waiting.len()).rev().zip(waiting) {
             let records_max = free.div_ceil(sessions_left);
             // A session that is still acknowledging keeps its part, because it is the most likely

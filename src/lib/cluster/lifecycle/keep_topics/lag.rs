@@ -10,7 +10,7 @@ use std::ops::Range;
 use crate::client::CommittedOffset;
 use crate::cluster::fetches::{ConsumerFetch, FetchReport};
 use crate::cluster::monitor::operator::Group;
-use crate::types::{OrderBy as _, TopicPartition, WallMs};
+use crate::types::{TopicPartition, WallMs};
 
 /// A consumer counts as running for this long after its last fetch must have returned.
 const IDLE_MS_MAX: i64 = 1000;
@@ -136,7 +136,7 @@ pub(super) fn lagging_consumers(
     for ((client_id, tp), mut fetches) in fetches {
         let Some(offsets) = deleted.get(tp) else { continue };
         let groups = owners.remove(&(client_id, tp)).unwrap_or_default();
-        fetches.order_by_key(|fetch| -fetch.received_at.0);
+        fetches.sort_by_key(|fetch| -fetch.received_at.0);
         // A member that has lost the partition no longer needs its position.
         let may_resume =
             !member_ids.contains(client_id) && !client_id.ends_with(RESTORE_CONSUMER_SUFFIX);

@@ -11,7 +11,7 @@ use crate::tools::checkpoint::{CHECKPOINT_RETENTION, METADATA_BYTES_MAX};
 use crate::tools::copy::{Copier, target_deleted};
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::{self, is_unknown_topic};
-use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+use crate::types::{Offset, TopicName, TopicPartition};
 
 /// How long a checkpoint may block copying in follow mode.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -110,7 +110,7 @@ impl<'a> Mirror<'a> {
     ) -> Result<(), ToolError> {
         let Some(first) = topics.first() else { return Ok(()) };
         let mut left: Checkpoints =
-            checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect_map();
+            checkpoints.extract_if(.., |tp, _| topics.contains(&tp.topic)).collect();
         if !self.options.follows {
             // Avoid duplicates in the other topics.
             let _ = self.commit(checkpoints);

@@ -13,7 +13,7 @@ use crate::tools::admin::lag::share_group_error;
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::Watermarks;
 use crate::tools::{ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicId, TopicPartition};
+use crate::types::{Offset, TopicId, TopicPartition};
 
 /// How often a group's sync starts over because its consumers have committed in the target.
 const RESTARTS_MAX: u32 = 3;
@@ -52,7 +52,7 @@ impl Mirror<'_> {
         let tps: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
         let mut ends = self.to.watermarks(&self.prefix.tps(&tps))?;
         let mut unknown_ends: BTreeMap<TopicPartition, ClientError> =
-            ends.failed.drain(..).collect_map();
+            ends.failed.drain(..).collect();
 
         // Follow mode mirrors a deleted target again and syncs its groups then.
         unknown_ends.retain(|_, error| !(self.options.follows && is_unknown_topic(error)));
@@ -150,7 +150,7 @@ impl Mirror<'_> {
             .pop_first()
             .map_or(Ok(()), |(_, error)| Err(error).context("cannot list groups in the source"));
         let mut wanted: GroupKinds =
-            listed.into_iter().map(|listing| (listing.group, listing.kind)).collect_map();
+            listed.into_iter().map(|listing| (listing.group, listing.kind)).collect();
         let is_mirror = |group: &str| {
             group == self.name
                 || group

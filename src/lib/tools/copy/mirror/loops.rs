@@ -16,7 +16,7 @@ use super::names::Prefix;
 use crate::client::{ClientError, CommittedOffset};
 use crate::tools::checkpoint::METADATA_BYTES_MAX;
 use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 
 const GROUP: &str = "klog-mirror-lineage";
 /// Must exceed the clock skew between mirrors plus one checkpoint interval per hop.
@@ -177,7 +177,7 @@ impl<'a> LoopDetector<'a> {
             committed
                 .into_iter()
                 .map(|(tp, committed)| (tp, decode(&committed.metadata, now)))
-                .collect_map(),
+                .collect(),
         )
     }
 

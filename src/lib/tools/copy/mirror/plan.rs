@@ -9,7 +9,7 @@ use crate::tools::ToolError;
 use crate::tools::admin::lag::share_group_error;
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::write::create::{Probe, TopicSpec};
-use crate::types::{CollectMap as _, OrderBy as _, TopicPartition};
+use crate::types::TopicPartition;
 
 /// One finding of [`Mirror::plan`].
 #[derive(Debug)]
@@ -52,7 +52,7 @@ impl Mirror<'_> {
                 offsets::list_partitions(self.from.client, topic.name.as_str(), None)
             })))?;
         let mut all_tps: Vec<TopicPartition> = tps_by_topic.concat();
-        all_tps.order_by(Ord::cmp);
+        all_tps.sort_by(Ord::cmp);
         let ends = self.from.watermarks(&all_tps)?.require_all()?;
         let saved = self.plan_checkpoints(&all_tps, target, &ends);
         let saved = match saved.context("cannot read the progress of earlier runs") {
@@ -179,7 +179,7 @@ impl Mirror<'_> {
             .filter_map(
                 |(name, op)| if let AlterOp::Set(value) = op { Some((name, value)) } else { None },
             )
-            .collect_map())
+            .collect())
     }
 }
 

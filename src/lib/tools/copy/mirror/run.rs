@@ -11,7 +11,7 @@ use crate::tools::copy::{Copier, CopierParams, CopyOutcome};
 use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
 use crate::tools::write::job::Guarantee;
 use crate::tools::{CancellationToken, Side, ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 
 /// How often all checkpoints are committed, and groups, topics and configs are synced.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
@@ -130,7 +130,7 @@ impl<'a> Mirror<'a> {
         let end = |tp: &TopicPartition| {
             checkpoints.get(tp).map_or(Offset::ZERO, |(_, offset_map)| offset_map.end_min())
         };
-        self.loops.check(copier.assigned.iter().map(|tp| (tp.clone(), end(tp))).collect_map())
+        self.loops.check(copier.assigned.iter().map(|tp| (tp.clone(), end(tp))).collect())
     }
 
     /// Commits the progress so far, so that the next run does not duplicate it. Returns the error,

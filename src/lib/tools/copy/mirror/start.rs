@@ -13,7 +13,7 @@ use crate::tools::offsets::{self, Watermarks, is_unknown_topic};
 use crate::tools::read::source::gap_error;
 use crate::tools::write::target::{Target, TargetRules};
 use crate::tools::{ToolError, ToolErrorKind, log_end};
-use crate::types::{CollectMap as _, Offset, TopicName, TopicPartition};
+use crate::types::{Offset, TopicName, TopicPartition};
 
 /// The offsets from which a run starts.
 pub struct StartOffsets {
@@ -59,7 +59,7 @@ impl<'a> Mirror<'a> {
             let end = |tp: &TopicPartition| {
                 target.of(&self.prefix.tp(tp)).map_or(Offset::ZERO, |(_, end)| end)
             };
-            self.loops.check(tps.iter().map(|tp| (tp.clone(), end(tp))).collect_map())?;
+            self.loops.check(tps.iter().map(|tp| (tp.clone(), end(tp))).collect())?;
         }
 
         let as_of = self.from.client.cluster();
@@ -234,7 +234,7 @@ impl<'a> Mirror<'a> {
         let mut saved: Checkpoints = committed
             .into_iter()
             .map(|(tp, at)| (tp, (at.offset, OffsetMap::decode(&at.metadata))))
-            .collect_map();
+            .collect();
         // The offsets may have been reset manually.
         for (at, offset_map) in saved.values_mut() {
             offset_map.rewind(*at);
@@ -246,7 +246,7 @@ impl<'a> Mirror<'a> {
             .extract_if(.., |tp, (_, offset_map)| {
                 to.is_recreated(&self.prefix.topic(&tp.topic), offset_map.target)
             })
-            .collect_map();
+            .collect();
         if let Some(tp) = of_others
             .keys()
             .find(|tp| target.of(&self.prefix.tp(tp)).is_some_and(|(start, end)| start < end))

@@ -1,6 +1,6 @@
 //! Creates target topics and keeps their partition counts and configs in sync with the source.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Checkpoints, Configs, Mirror, Skipped, is_unknown_topic};
 use crate::client::{
@@ -17,7 +17,7 @@ use crate::tools::offsets::{self, Watermarks};
 use crate::tools::write::create::{self, ConfigChanges, Inherited, Probe, TopicSpec, to_list};
 use crate::tools::write::target::check_schema_conflicts;
 use crate::tools::{ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, OrderBy as _, TopicName};
+use crate::types::{Offset, TopicName};
 
 /// The number of topics checked for config changes per checkpoint. Each takes one request.
 const CONFIG_SYNC_TOPICS_MAX: usize = 20;
@@ -388,7 +388,7 @@ impl Mirror<'_> {
             .keys()
             .filter(|name| !now.contains_key(*name))
             .map(|name| (name.clone(), AlterOp::Delete));
-        let mut changes = set.chain(unset).collect_map();
+        let mut changes: BTreeMap<_, _> = set.chain(unset).collect();
         self.protect_existing_records(topic, &mut changes).await?;
         Ok(changes)
     }
@@ -421,7 +421,7 @@ impl Mirror<'_> {
     /// `urgent` ones.
     pub(super) fn sync_configs(&self, urgent: &BTreeSet<TopicName>) -> Result<(), ToolError> {
         let mut queue = self.topic_configs.borrow_mut();
-        queue.make_contiguous().order_by_key(|(topic, _)| !urgent.contains(topic));
+        queue.make_contiguous().sort_by_key(|(topic, _)| !urgent.contains(topic));
         for _ in 0..queue.len().min(CONFIG_SYNC_TOPICS_MAX.max(urgent.len())) {
             let Some((topic, before)) = queue.pop_front() else { break };
             match self.sync_topic_configs(&topic, &before) {
@@ -470,7 +470,7 @@ impl Mirror<'_> {
 async fn limits_of(client: &Client, topic: &TopicName) -> Result<Configs, ClientError> {
     let entries = client.admin().topic_configs(topic.as_str()).await?;
     let limits = entries.into_iter().filter(|entry| affects_retention(&entry.name));
-    Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect_map())
+    Ok(limits.map(|entry| (entry.name, entry.value.unwrap_or_default())).collect())
 }
 
 /// Returns whether these configs delete records by age or log size.

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::partition::{Match, PartitionSearch};
-use crate::types::CollectMap as _;
 
 /// Bounds the rows that are buffered for all partitions together. Each partition may buffer at
 /// least one.
@@ -103,7 +102,7 @@ impl<T> Page<T> {
             partitions: ranges
                 .into_iter()
                 .map(|(index, range)| (index, partition(order.range(&range))))
-                .collect_map(),
+                .collect(),
             rows_per_partition,
         }
     }
@@ -116,9 +115,7 @@ impl<T> Page<T> {
             .iter()
             .filter(|(_, partition)| partition.needs_read() && Some(partition.frontier) > newest);
         let window = |partition: &Partition<T>| partition.search.window(partition.window_len);
-        blocking
-            .map(|(index, partition)| (*index, self.order.range(&window(partition))))
-            .collect_map()
+        blocking.map(|(index, partition)| (*index, self.order.range(&window(partition)))).collect()
     }
 
     /// Adds a match of the current window, in offset order.

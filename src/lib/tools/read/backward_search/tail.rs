@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 
 use super::partition::{Match, PartitionSearch};
 use crate::tools::read::source::Ranges;
-use crate::types::{CollectMap as _, Offset, RecordCount, TopicPartition};
+use crate::types::{Offset, RecordCount, TopicPartition};
 
 /// The first round reads this many offsets across all partitions, or 2N if that is more. With few
 /// partitions, each then contributes N records, which tolerates skewed timestamps. With thousands
@@ -50,10 +50,10 @@ impl<T: Match> Partition<T> {
 impl<T: Match> Tail<T> {
     /// Starts a search for `count` records. `logs` has the start and end offset of each partition.
     pub fn new(count: usize, logs: Ranges) -> Tail<T> {
-        let partitions = logs
+        let partitions: BTreeMap<_, _> = logs
             .into_iter()
             .map(|(tp, log)| (tp, Partition::new(log.start.get(), log.end, count)))
-            .collect_map();
+            .collect();
         Tail { count, partitions }
     }
 
@@ -152,7 +152,7 @@ impl<T: Match> Tail<T> {
 
     /// Returns the offset after the searched records of each partition.
     pub fn ends(&self) -> BTreeMap<TopicPartition, Offset> {
-        self.partitions.iter().map(|(tp, partition)| (tp.clone(), partition.end)).collect_map()
+        self.partitions.iter().map(|(tp, partition)| (tp.clone(), partition.end)).collect()
     }
 
     /// Returns the N newest records in timestamp order.

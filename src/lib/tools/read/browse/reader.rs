@@ -17,7 +17,7 @@ use crate::tools::read::backward_search::{Order, Page};
 use crate::tools::read::scan::{ScanError, ScanLimit, ScanParams, Scanner};
 use crate::tools::read::source::Ranges;
 use crate::tools::read::time_range::TimeFilter;
-use crate::types::{CollectMap as _, TopicId, TopicPartition};
+use crate::types::{TopicId, TopicPartition};
 
 type Result<T> = std::result::Result<T, ScanError>;
 
@@ -254,7 +254,7 @@ impl Plan {
             Request::Before(position) => {
                 let resolved = offsets::resolve(&client.admin(), *position, &watermarks).await?;
                 let offsets = resolved.iter().map(|(tp, at)| (tp.partition.get(), at.get()));
-                Cursor { topic_id, offsets: offsets.collect_map(), excluded: failed.clone() }
+                Cursor { topic_id, offsets: offsets.collect(), excluded: failed.clone() }
             }
             Request::Older(cursor) | Request::Newer(cursor) | Request::Latest(cursor) => {
                 cursor.clone()
@@ -269,7 +269,7 @@ impl Plan {
             .partitions()
             .filter(|tp| !origin.excluded.contains(&tp.partition.get()))
             .filter_map(|tp| watermarks.of(tp).map(|(start, end)| (tp.clone(), start..end)))
-            .collect_map();
+            .collect();
         let unread = unread_ranges(&logs, &request, &mut origin)?;
         let order = match request {
             Request::Newer(_) => Order::OldestFirst,

@@ -10,7 +10,7 @@ use crate::registry::RegistryClient;
 use crate::registry::serdes::SerdeError;
 use crate::tools::read::source::{Ranges, Source};
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, PartitionIndex, TopicName, TopicPartition};
+use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 /// A topic to compare.
 pub struct DiffTopic<'a> {
@@ -93,7 +93,7 @@ impl<'a> SideReader<'a> {
     /// Makes these ranges the partitions that have not been started.
     pub fn read_again(&mut self, ranges: BTreeMap<PartitionIndex, Range<Offset>>) {
         let tp = |partition| TopicPartition { topic: self.name.clone(), partition };
-        self.unread = ranges.into_iter().map(|(index, range)| (tp(index), range)).collect_map();
+        self.unread = ranges.into_iter().map(|(index, range)| (tp(index), range)).collect();
     }
 
     /// Reads a record again. Returns `None` if it was deleted.

@@ -4,6 +4,7 @@
 mod error;
 mod sandbox;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::records::jsonl::Embed;
 use crate::records::record::{HeaderView, RecordView};
 use crate::tools::read::OwnedRecord;
 use crate::tools::{Silent, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicName};
+use crate::types::{Offset, TopicName};
 pub use error::ScanError;
 use sandbox::{Evaluated, Outcome, Sandbox, WorkerParams};
 pub use sandbox::{JQ_WORKER_NAME, run_jq_worker};
@@ -252,10 +253,10 @@ impl Scanner {
         let windows = page.windows();
         let offsets =
             |window: &Range<i64>| Some(Offset::new(window.start)?..Offset::new(window.end)?);
-        let ranges = ranges
+        let ranges: BTreeMap<_, _> = ranges
             .keys()
             .filter_map(|tp| Some((tp.clone(), offsets(windows.get(&tp.partition.get())?)?)))
-            .collect_map();
+            .collect();
         let timestamps = self.read(ranges, &mut |view, _, results| {
             page.push(view.partition, view.offset, view.timestamp, to_row(view, results));
             Ok(())

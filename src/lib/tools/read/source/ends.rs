@@ -1,6 +1,7 @@
 //! Finds the end of a partition, which may have no record because of transaction markers,
 //! compaction, retention or truncation.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use crate::client::{Fetched, OffsetSpec};
 use crate::tools::log_end::Hidden;
 use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
 use crate::tools::{ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 
 impl Source<'_> {
     /// Ends a partition at `end`, which must not be after its position.
@@ -94,7 +95,8 @@ impl Source<'_> {
             let offsets = consumer.position(tp).zip(consumer.cached_end_offset(tp));
             offsets.is_some_and(|(at, reported)| (at..end).contains(&reported))
         };
-        let suspected = self.existing_ends().filter(|(tp, end)| is_short(*tp, *end)).collect_map();
+        let suspected: BTreeMap<_, _> =
+            self.existing_ends().filter(|(tp, end)| is_short(*tp, *end)).collect();
         if suspected.is_empty() {
             return Vec::new();
         }

@@ -10,7 +10,7 @@ use super::plan::start_within;
 use super::{Source, SourceEvent, Subscription};
 use crate::client::{Client, ClientError, Cluster, OffsetSpec, Position, Topics};
 use crate::tools::offsets::BEST_EFFORT_TIMEOUT;
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 
 /// A partition that matched a pattern is forgotten after it is missing from this many metadata
 /// refreshes. If it reappears sooner, it resumes at its position.
@@ -85,7 +85,7 @@ impl Source<'_> {
     async fn resolve_starts(&mut self) -> Result<(), ClientError> {
         let position = |tp: &TopicPartition| Some((tp.clone(), self.consumer.position(tp)?));
         let starts: BTreeMap<TopicPartition, Offset> =
-            self.plan.unresolved.keys().filter_map(position).collect_map();
+            self.plan.unresolved.keys().filter_map(position).collect();
         if starts.is_empty() {
             return Ok(());
         }
@@ -93,7 +93,7 @@ impl Source<'_> {
         let request = Vec::from_iter(starts.keys().map(|tp| (tp.clone(), OffsetSpec::Latest)));
         let admin = self.consumer.client().admin().within(BEST_EFFORT_TIMEOUT);
         let response = admin.list_offsets(&request, self.consumer.isolation()).await;
-        let mut ends = response.into_iter().flatten().collect_map();
+        let mut ends: BTreeMap<_, _> = response.into_iter().flatten().collect();
         for (tp, start) in starts {
             let from = match ends.remove(&tp) {
                 Some(Ok(end)) => {

@@ -11,7 +11,7 @@ use crate::client::{
     Client, ClientError, CommittedOffset, GroupProtocol, Isolation, OffsetSpec, Position, Topics,
 };
 use crate::tools::Reporter;
-use crate::types::{CollectMap as _, Offset, TopicId, TopicName, TopicPartition};
+use crate::types::{Offset, TopicId, TopicName, TopicPartition};
 
 /// A longer wait for the committed offsets is reported.
 const NOTICE_AFTER: Duration = Duration::from_secs(5);
@@ -158,7 +158,8 @@ impl Source<'_> {
     /// Returns an error for each topic whose partitions were revoked before their end because it
     /// was deleted or recreated. Another member finishes the others.
     pub async fn check_unfinished(&self) -> Result<Vec<ClientError>, ClientError> {
-        let by_topic = self.group.unfinished.iter().map(|tp| (tp.topic.clone(), tp)).collect_map();
+        let by_topic: BTreeMap<_, _> =
+            self.group.unfinished.iter().map(|tp| (tp.topic.clone(), tp)).collect();
         let mut errors = Vec::new();
         if by_topic.is_empty() {
             return Ok(errors);

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::Source;
 use crate::client::{ClientError, Fetched};
 use crate::tools::{Side, Status};
-use crate::types::{CollectMap as _, Offset, TopicPartition};
+use crate::types::{Offset, TopicPartition};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// A partition or a coordinator is briefly unavailable whenever its leader changes.
@@ -86,7 +86,7 @@ impl<'a> Source<'a> {
         let consumer = &self.consumer;
         let waiting = self.open.iter().filter(|tp| consumer.waits_for_leader(tp));
         let since = |tp: &TopicPartition| self.monitor.waiting.get(tp).copied().unwrap_or(now);
-        self.monitor.waiting = waiting.map(|tp| (tp.clone(), since(tp))).collect_map();
+        self.monitor.waiting = waiting.map(|tp| (tp.clone(), since(tp))).collect();
         if let Some(error) = consumer.unreachable() {
             return self.reporter.outage(Side::Source, &error, "waiting for a broker");
         }

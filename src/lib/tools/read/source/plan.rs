@@ -18,7 +18,7 @@ use crate::tools::log_end::{self, Wait};
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::time_range;
 use crate::tools::{Reporter, ToolError};
-use crate::types::{CollectMap as _, Offset, TopicPartition, WallMs};
+use crate::types::{Offset, TopicPartition, WallMs};
 
 /// What to read.
 pub struct PlanParams<'a> {
@@ -95,11 +95,11 @@ impl Plan {
     /// Returns a plan that starts at these offsets and has no end.
     pub fn following(starts: &BTreeMap<TopicPartition, Offset>, metadata: Arc<Cluster>) -> Plan {
         let from = starts.iter().map(|(tp, start)| (tp.clone(), Position::At(*start)));
-        Plan { from: from.collect_map(), follows: true, metadata, ..Plan::default() }
+        Plan { from: from.collect(), follows: true, metadata, ..Plan::default() }
     }
 
     pub(super) fn of_ranges(ranges: &Ranges) -> Plan {
-        let to = ranges.iter().map(|(tp, range)| (tp.clone(), range.end)).collect_map();
+        let to: BTreeMap<_, _> = ranges.iter().map(|(tp, range)| (tp.clone(), range.end)).collect();
         Plan { to, is_ranges: true, ..Plan::default() }
     }
 
@@ -223,7 +223,7 @@ impl Plan {
             }
         } else if self.awaits_ends {
             let end = offsets::resolve_within(to, Offset::ZERO, Offset::ZERO).unwrap_or_default();
-            self.to = logs.partitions().map(|tp| (tp.clone(), end)).collect_map();
+            self.to = logs.partitions().map(|tp| (tp.clone(), end)).collect();
         } else {
             self.to.extend(offsets::resolve(&client.admin(), to, logs).await?);
         }
@@ -327,7 +327,7 @@ fn held_back(
     wanted: impl Iterator<Item = (TopicPartition, Offset)>,
 ) -> Ranges {
     let held = wanted.filter_map(|(tp, end)| Some((tp.clone(), stable.of(&tp)?.1..end)));
-    held.filter(|(_, range): &(_, Range<Offset>)| !range.is_empty()).collect_map()
+    held.filter(|(_, range): &(_, Range<Offset>)| !range.is_empty()).collect()
 }
 
 /// Returns whether `expr` is independent of the end that the consumer sees. Such an offset may lie

@@ -14,7 +14,7 @@ use crate::client::{
 };
 use crate::tools::admin::topic_config::{Configs, effective, effective_after, overrides, value_in};
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, TopicName};
+use crate::types::TopicName;
 
 /// Changes of topic configs, by name.
 pub type ConfigChanges = BTreeMap<String, AlterOp>;
@@ -155,7 +155,7 @@ impl<'a> TopicCreator<'a> {
         let mut wanted = target_configs(sources, &targets, &Configs::new());
         wanted.retain(|name, _| !own.contains_key(name) && value_in(&targets, name).is_some());
         let changes = wanted.into_iter().map(|(name, value)| (name, AlterOp::Set(value)));
-        self.alter(topic, changes.collect_map(), false).await.map(drop)
+        self.alter(topic, changes.collect(), false).await.map(drop)
     }
 
     /// Changes the configs of a topic, and returns the changes that the cluster has accepted.
@@ -216,9 +216,8 @@ impl<'a> TopicCreator<'a> {
         };
         let inherited =
             spec.new.configs.iter().filter(|(name, _)| !spec.chosen.contains_key(*name));
-        let inherited = inherited
-            .map(|(name, value)| (name.clone(), AlterOp::Set(value.clone())))
-            .collect_map();
+        let inherited: BTreeMap<_, _> =
+            inherited.map(|(name, value)| (name.clone(), AlterOp::Set(value.clone()))).collect();
         let complete = topic_with(&inherited);
         let error = match self.send(&complete, validate_only).await {
             Ok(replicas) => return Ok((complete, replicas)),

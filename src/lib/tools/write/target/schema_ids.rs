@@ -11,7 +11,6 @@ use super::schemas_topic::{find_registry_topic, schemas_by_id};
 use crate::client::{Header, NewRecord};
 use crate::registry::serdes::RecordPart;
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
-use crate::types::CollectMap as _;
 
 /// How long an id counts as unused before a registry's topic is read again.
 pub(super) const RELOAD_AFTER: Duration = Duration::from_secs(30);
@@ -109,7 +108,7 @@ impl Registries<'_> {
         let targets = schemas_by_id(self.to, &target)?;
         let sources = schemas_by_id(self.from, &source)?;
         let differs = |id, schema| sources.get(id).map(|other| other != schema);
-        Ok(targets.iter().map(|(id, schema)| (*id, differs(id, schema))).collect_map())
+        Ok(targets.iter().map(|(id, schema)| (*id, differs(id, schema))).collect())
     }
 }
 

@@ -14,7 +14,7 @@ use crate::tools::read::blocking::read_records;
 use crate::tools::read::source::Ranges;
 use crate::tools::reporter::Silent;
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
-use crate::types::{CollectMap as _, TopicName, TopicPartition};
+use crate::types::{TopicName, TopicPartition};
 
 /// The text before the id in [`SchemaRecord::content`].
 const ID_PREFIX: &str = "schema id ";
@@ -217,7 +217,7 @@ pub(super) fn schemas_by_id(
         let id = id_of(&schema.content).strip_prefix(ID_PREFIX)?.parse().ok()?;
         Some((id, schema))
     };
-    Ok(versions.into_values().filter_map(by_id).collect_map())
+    Ok(versions.into_values().filter_map(by_id).collect())
 }
 
 fn id_of(content: &str) -> &str {

@@ -7,7 +7,6 @@ use std::os::unix::ffi::OsStrExt;
 
 use bytes::Bytes;
 use klog::internal::records::record::RecordView;
-use klog::internal::types::CollectMap as _;
 use klog::types::{Offset, TopicPartition};
 
 use super::process_tree::MARK;
@@ -49,7 +48,7 @@ impl Invocation {
                     header.value,
                 )
             })
-            .collect_map();
+            .collect();
 
         let mut free = VARIABLE_BYTES_MAX;
         for (name, value) in [(format!("{PREFIX}KEY"), record.key)].into_iter().chain(headers) {

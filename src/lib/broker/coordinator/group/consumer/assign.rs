@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 
 use super::super::cluster::TopicIdPartition;
-use crate::types::{CollectMap as _, OrderBy as _, PartitionIndex, TopicId};
+use crate::types::{PartitionIndex, TopicId};
 
 /// A strategy for distributing partitions among the members of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,7 +74,7 @@ fn range(
     members: &[MemberSpec<'_>],
 ) -> Vec<BTreeSet<TopicIdPartition>> {
     let mut order: Vec<usize> = (0..members.len()).collect();
-    order.order_by_key(|at| members[*at].name);
+    order.sort_by_key(|at| members[*at].name);
     let mut assignments = vec![BTreeSet::new(); members.len()];
     for (topic, count) in topics {
         let subscribers: Vec<usize> =
@@ -162,11 +162,11 @@ fn uniform(
             )
         })
         .filter(|(_, subscribers)| !subscribers.is_empty())
-        .collect_map();
+        .collect();
     // Start with the topics that have the fewest subscribers, because the others leave more freedom
     // to balance.
     let mut order: Vec<(&TopicId, &Vec<usize>)> = subscribers.iter().collect();
-    order.order_by_key(|(topic, subscribers)| (subscribers.len(), **topic));
+    order.sort_by_key(|(topic, subscribers)| (subscribers.len(), **topic));
     let least = |assignments: &[BTreeSet<TopicIdPartition>], subscribers: &[usize]| {
         subscribers.iter().copied().min_by_key(|at| assignments[*at].len())
     };

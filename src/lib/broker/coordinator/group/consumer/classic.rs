@@ -29,7 +29,7 @@ use super::{ConsumerGroup, RecordKey, member_tombstones, session_timeout_ms};
 use crate::protocol::consumer_protocol::{
     Subscription, decode_assignment, encode_assignment, has_user_data,
 };
-use crate::types::{CollectMap as _, PartitionIndex, TopicPartition};
+use crate::types::{PartitionIndex, TopicPartition};
 
 /// The client-side assignors whose user data can be dropped, because their members need only their
 /// partitions.
@@ -219,7 +219,7 @@ impl Group {
         consumer.current.epoch = self.generation;
         consumer.current.previous_epoch = self.generation;
         consumer.current.assigned =
-            to_ids(assigned, cluster).into_iter().map(|tp| (tp, self.generation)).collect_map();
+            to_ids(assigned, cluster).into_iter().map(|tp| (tp, self.generation)).collect();
         Some((consumer, to_ids(subscription.owned, cluster)))
     }
 

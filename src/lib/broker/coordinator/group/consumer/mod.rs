@@ -30,7 +30,7 @@ use super::event::{
 use super::record::Record;
 use super::state::{Group, Phase};
 use super::timers::Timer;
-use crate::types::{CollectMap as _, GroupId, Tick, TopicId, TopicName, WallMs};
+use crate::types::{GroupId, Tick, TopicId, TopicName, WallMs};
 
 pub use assign::Assignor;
 pub use classic::MigrationPolicy;
@@ -303,7 +303,7 @@ impl ConsumerGroup {
         cx.timers.disarm(group, Timer::Assign, &mut self.assign_timer);
         let assignor = self.assignor(&cx.config.assignors);
         let topics: BTreeMap<TopicId, i32> =
-            self.subscriptions.all().filter_map(|name| cx.cluster.topic(name)).collect_map();
+            self.subscriptions.all().filter_map(|name| cx.cluster.topic(name)).collect();
 
         // Resolve each distinct subscription once, because hundreds of members may subscribe to the
         // same thousands of topics.
