@@ -1,4 +1,4 @@
-//! Integration tests, built as one binary. Each directory is an area, and `support` is their kit.
+//! The integration tests that `cargo test` leaves to `tests/slow`. Each directory is an area.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod backup;
@@ -8,13 +8,11 @@ mod client;
 mod cluster;
 mod connecting;
 mod console;
-mod hazards;
 mod local;
 mod mirror;
-mod project;
 mod registry;
 mod security;
 mod storage;
+#[path = "../support/mod.rs"]
 mod support;
-mod tidy;
 mod wire;

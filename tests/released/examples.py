@@ -4,7 +4,7 @@
     examples.py COMMIT
 
 It skips an example that another release has, so add the releases from the oldest to the newest.
-List the new file in tests/it/project/released.rs, which compiles it.
+List the new file in tests/quick/project/released.rs, which compiles it.
 """
 import re
 import subprocess

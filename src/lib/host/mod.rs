@@ -3,7 +3,7 @@
 //!
 //! In a normal build, each item is that of tokio or of the standard library. In unit tests, each
 //! first checks whether its thread runs a simulation, and then takes the outcome from the seed.
-//! `tests/it/tidy/host.rs` keeps the broker and the client from going around this module.
+//! `tests/quick/tidy/host.rs` keeps the broker and the client from going around this module.
 
 mod clock;
 pub mod disk;

@@ -12,7 +12,6 @@ use tempfile::TempDir;
 use crate::support::cli::{klog, lines, ok, text};
 use crate::support::system::{KillOnDrop, output_within, unshare};
 use crate::support::terminal::Terminal;
-use crate::support::transcript::check_against;
 use crate::support::{Node, TEST_TIMEOUT, skip, until};
 
 /// Prints its value, and then runs until the test closes klog's stdin. `cat` is a child of the
@@ -93,11 +92,6 @@ fn node_with_records(partitions_count: u32, count: u32) -> Node {
 
 fn unprocessed(node: &Node) -> String {
     text(node, &["consume", "t", "-g", "g", "-e", "-Xenable.auto.commit=false"])
-}
-
-#[test]
-fn retries_dead_letters_and_batches() {
-    check_against("exec", &Node::start(), &[]);
 }
 
 #[test]

@@ -36,7 +36,6 @@ mod produce;
 mod records;
 mod retention;
 mod schemas;
-mod scripts;
 mod share;
 mod shipping;
 mod shipping_crashes;

@@ -7,25 +7,9 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use crate::support::cli::{check, klog, lines, ok};
 use crate::support::produce_process::{spawn_producer, wait_for_exit};
 use crate::support::terminal::Terminal;
-use crate::support::transcript::check_against;
 use crate::support::{Node, TEST_TIMEOUT, until};
 
 const KEYS: usize = 300;
-
-#[test]
-fn redrive_and_copy_filters() {
-    check_against("redrive", &Node::start(), &[]);
-}
-
-#[test]
-fn redrive_checks_its_sources_and_targets() {
-    check_against("redrive_checks", &Node::start(), &[]);
-}
-
-#[test]
-fn current_state_backlog_and_lag() {
-    check_against("state", &Node::start(), &[]);
-}
 
 fn command(node: &Node, words: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));

@@ -1,52 +1,12 @@
 //! `consume -s` and `produce --value-schema`, against a broker with a schema registry.
 
-use std::net::TcpListener;
 use std::process::Command;
 
 use crate::support::Node;
 use crate::support::cli::{ok, ok_words, run_words};
 use crate::support::console::Console;
+use crate::support::registry::{SCHEMAS, broken_registry, node_with_registry};
 use crate::support::terminal::Terminal;
-use crate::support::transcript::check_against;
-
-const SCHEMAS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/clients/schemas");
-
-fn node_with_registry() -> (Node, String) {
-    let node = Node::start_with(&["--registry-listen", "127.0.0.1:0"]);
-    let url = node
-        .ready_line()
-        .rsplit_once("registry ")
-        .unwrap()
-        .1
-        .trim_end()
-        .trim_end_matches(')')
-        .to_owned();
-    (node, url)
-}
-
-/// Returns the URL of a server that closes every connection.
-fn broken_registry() -> String {
-    let broken = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", broken.local_addr().unwrap());
-    std::thread::spawn(move || broken.incoming().for_each(drop));
-    url
-}
-
-#[test]
-fn records_with_schemas() {
-    let (node, url) = node_with_registry();
-    check_against("schemas", &node, &[("KLOG_SCHEMA_REGISTRY_URL", &url), ("SCHEMAS", SCHEMAS)]);
-}
-
-#[test]
-fn bad_records() {
-    let (node, url) = node_with_registry();
-    check_against(
-        "bad_records",
-        &node,
-        &[("REGISTRY", &url), ("BROKEN_REGISTRY", &broken_registry())],
-    );
-}
 
 #[test]
 fn plain_output_is_decoded_only_on_a_terminal() {

@@ -4,4 +4,3 @@ mod dead_letters;
 mod login;
 mod outage;
 mod queries;
-mod topics;

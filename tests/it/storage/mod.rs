@@ -7,8 +7,6 @@ mod full_disk;
 mod journal;
 mod many_files;
 #[cfg(target_os = "linux")]
-mod power_loss;
-#[cfg(target_os = "linux")]
 mod small_disk;
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod syscall_faults;

@@ -38,7 +38,7 @@ fn check(dir: &str, generated: &BTreeMap<String, Vec<u8>>) {
     for (name, text) in generated {
         assert!(
             committed.get(name) == Some(text),
-            "{} is stale: UPDATE_EXPECT=1 cargo test --test it project::pages",
+            "{} is stale: UPDATE_EXPECT=1 cargo test --test quick project::pages",
             dir.join(name).display()
         );
     }

@@ -27,6 +27,7 @@ pub mod produce_process;
 pub mod proxy;
 pub mod random;
 pub mod raw;
+pub mod registry;
 mod requirements;
 pub mod sandbox;
 pub mod serve_cluster;
@@ -35,7 +36,6 @@ mod signals;
 pub mod system;
 pub mod terminal;
 pub mod tls;
-pub mod transcript;
 pub mod txn;
 mod wait;
 

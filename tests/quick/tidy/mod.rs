@@ -591,8 +591,8 @@ fn tidy_banned_constructs_are_absent() {
         // `support/wait.rs` has the only polling loop, which has a deadline.
         let sleeps = ["sleep(", "park_timeout("].iter().any(|call| source.text.contains(call));
         if sleeps
-            && source.path != "tests/it/tidy/mod.rs"
-            && !source.path.starts_with("tests/it/support")
+            && source.path != "tests/quick/tidy/mod.rs"
+            && !source.path.starts_with("tests/support")
         {
             bad.push(format!(
                 "{}: tests don't sleep: wait on a condition with a deadline",

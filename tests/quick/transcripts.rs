@@ -1,9 +1,10 @@
-//! The terminal transcripts in `tests/scripts/cli`. `support/transcript.rs` describes their format.
+//! The terminal transcripts in `tests/scripts/cli`. `transcript.rs` describes their format.
 
 use std::fs;
 
 use crate::support::Node;
-use crate::support::transcript::{SCRIPTS, check_against, matches_pattern};
+use crate::support::registry::{SCHEMAS, broken_registry, node_with_registry};
+use crate::transcript::{SCRIPTS, check_against, matches_pattern};
 
 fn check(name: &str) {
     check_against(name, &Node::start(), &[]);
@@ -121,4 +122,40 @@ fn nodes() {
 #[test]
 fn brokers_and_clients() {
     check("brokers");
+}
+
+#[test]
+fn redrive_and_copy_filters() {
+    check("redrive");
+}
+
+#[test]
+fn redrive_checks_its_sources_and_targets() {
+    check("redrive_checks");
+}
+
+#[test]
+fn current_state_backlog_and_lag() {
+    check("state");
+}
+
+#[test]
+fn retries_dead_letters_and_batches() {
+    check("exec");
+}
+
+#[test]
+fn records_with_schemas() {
+    let (node, url) = node_with_registry();
+    check_against("schemas", &node, &[("KLOG_SCHEMA_REGISTRY_URL", &url), ("SCHEMAS", SCHEMAS)]);
+}
+
+#[test]
+fn bad_records() {
+    let (node, url) = node_with_registry();
+    check_against(
+        "bad_records",
+        &node,
+        &[("REGISTRY", &url), ("BROKEN_REGISTRY", &broken_registry())],
+    );
 }

@@ -14,9 +14,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::node::Node;
-use super::system::output_within;
-use super::wait::TEST_TIMEOUT;
+use crate::support::system::output_within;
+use crate::support::{Node, TEST_TIMEOUT};
 
 /// `squeeze` removes the padding of `wc`, `uniq -c` and `od`, which differs between systems.
 /// `unwritable COMMAND…` gives a command a stdout on which every write fails.

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 /// The text above this line is edited in the page itself.
-const MARKER: &str = "<!-- Generated from here on. To update: UPDATE_EXPECT=1 cargo test --test it project::pages -->\n";
+const MARKER: &str = "<!-- Generated from here on. To update: UPDATE_EXPECT=1 cargo test --test quick project::pages -->\n";
 
 /// Checks that `generated` follows the marker line of a page. `UPDATE_EXPECT=1` writes it there.
 pub fn check_generated(name: &str, generated: &str) {
@@ -17,7 +17,7 @@ pub fn check_generated(name: &str, generated: &str) {
     } else {
         assert!(
             page == expected,
-            "{name} is stale: UPDATE_EXPECT=1 cargo test --test it project::pages"
+            "{name} is stale: UPDATE_EXPECT=1 cargo test --test quick project::pages"
         );
     }
 }
