@@ -1,4 +1,5 @@
 #![doc = include_str!("README.md")]
+#![cfg_attr(not(test), deny(clippy::panic, clippy::print_stdout, clippy::print_stderr))]
 #![cfg_attr(
     not(feature = "console"),
     allow(dead_code, unused_imports, reason = "some items serve only the optional modules")

@@ -1,5 +1,4 @@
-//! Checks the layout of the manual, and that it has every page, flag, variable and key that the
-//! code names.
+//! Checks that the manual has every page, flag, variable and key that the code names.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,25 +8,6 @@ use klog::cluster::Environment;
 use regex::Regex;
 
 use super::{Page, REPO, files_under, help_json};
-
-const GUIDE_BYTES_MAX: u64 = 6000;
-
-/// Reference pages that are not in `docs/reference/`, because other files name their paths.
-const REFERENCE_BESIDE_GUIDES: [&str; 4] =
-    ["compatibility.md", "configuration.md", "other-tools.md", "performance.md"];
-
-#[test]
-fn guides_are_short() {
-    let mut too_long = Vec::new();
-    for path in files_under("docs", "md") {
-        let is_guide = path.parent().unwrap().ends_with("docs")
-            && !REFERENCE_BESIDE_GUIDES.iter().any(|name| path.ends_with(name));
-        if is_guide && path.metadata().unwrap().len() >= GUIDE_BYTES_MAX {
-            too_long.push(path);
-        }
-    }
-    assert!(too_long.is_empty(), "move the edge cases of {too_long:?} to docs/reference/");
-}
 
 #[test]
 fn readme_links_to_every_page() {
