@@ -295,14 +295,30 @@ impl<'a> Job<'a> {
         Ok(aborted??)
     }
 
-    /// Waits for the last records, or aborts the open transaction.
+    /// Waits for the last records or the last marker, or aborts the open transaction.
     pub fn close(mut self) -> Result<(), ToolError> {
-        if self.is_transactional() {
+        if self.is_open {
             return self.abort();
+        }
+        if self.is_transactional() {
+            self.wait_for_last_marker();
+            return Ok(());
         }
         self.flush()?;
         watcher::publish(self.totals(), self.reporter);
         Ok(())
+    }
+
+    /// A commit is confirmed before its marker is readable. If the job ended in between, the next
+    /// run would preview records that this one has sent.
+    fn wait_for_last_marker(&self) {
+        let Some(progress) = self.params.progress() else { return };
+        let Some(offset) = self.activity.progress_offset() else { return };
+        // A job that follows is stopped from outside, perhaps during an outage.
+        if !self.params.follows {
+            // The commit stands whatever happens here.
+            let _ = progress.stable_range(self.to, Some(offset.next()));
+        }
     }
 
     /// Blocks on a request that begins or ends a transaction. Its outcome matters unless a later
@@ -377,7 +393,9 @@ async fn new_producer(
     let on_delivery = move |report: &DeliveryReport| {
         // If the progress is not delivered, the commit fails.
         let is_progress = progress_topic.as_ref() == Some(&report.tp().topic);
-        if !is_progress && shared.generation() == generation {
+        if is_progress {
+            shared.on_progress_delivery(report);
+        } else if shared.generation() == generation {
             shared.on_delivery(report);
             forward(report);
         }

@@ -198,7 +198,7 @@ impl ProgressStore {
     /// Returns the log start offset and the last stable offset, once that has reached `end` or
     /// [`MARKER_TIMEOUT`] has passed. A commit is confirmed before its marker is synced, and until
     /// then a reader would take the shorter log for a truncated one.
-    fn stable_range(
+    pub(super) fn stable_range(
         &self,
         to: Endpoint<'_>,
         end: Option<Offset>,

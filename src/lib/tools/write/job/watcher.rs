@@ -17,6 +17,7 @@ use crate::client::{
     Client, ClientError, DeliveryReport, ErrorCode, Producer, RetryStatus, Topics,
 };
 use crate::tools::{Endpoint, Reporter, Side};
+use crate::types::Offset;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a broker may take to respond to a probe.
@@ -45,6 +46,8 @@ pub(super) struct Activity {
     /// Whether a transaction has failed, and none was committed since.
     is_failing: AtomicBool,
     retry_status: Mutex<Arc<RetryStatus>>,
+    /// An offset in the progress topic that the last acknowledged batch has.
+    progress_offset: Mutex<Option<Offset>>,
 }
 
 /// Counts a wait for the target until it is dropped.
@@ -67,6 +70,7 @@ impl Activity {
             dead_letters: AtomicU64::new(0),
             is_failing: AtomicBool::new(false),
             retry_status: Mutex::default(),
+            progress_offset: Mutex::default(),
         }
     }
 
@@ -100,6 +104,17 @@ impl Activity {
             let counter = if is_letter { &self.dead_letters } else { &self.stored };
             counter.fetch_add(report.records_count(), Relaxed);
         }
+    }
+
+    pub fn on_progress_delivery(&self, report: &DeliveryReport) {
+        if let Ok(stored) = report.outcome() {
+            *self.progress_offset.lock().unwrap_or_else(PoisonError::into_inner) =
+                stored.base_offset;
+        }
+    }
+
+    pub fn progress_offset(&self) -> Option<Offset> {
+        *self.progress_offset.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn waiting(&self) -> Waiting<'_> {
