@@ -250,57 +250,6 @@ async fn wait_for_coordinator(nodes: &InProcessCluster, number: i32) {
     }
 }
 
-/// An inter-broker request times out after ten seconds, but is abandoned as soon as its target is
-/// fenced.
-#[tokio::test(flavor = "multi_thread")]
-async fn markers_are_resent_to_the_new_leader_immediately() {
-    let (mut nodes, coordinating, silent) = start_with_separate_roles().await;
-    let mut conn = connect(&nodes, coordinating);
-    let producer = init(&mut conn);
-    let mut commit = || {
-        add_partition(&mut conn, &producer);
-        assert_eq!(end(&mut conn, &producer, true), ErrorCode::None);
-    };
-    // The first commit opens the connection on which the second blocks.
-    commit();
-    wait_for_state(&nodes, coordinating, ID, TxnState::Complete(TxnResult::Commit)).await;
-    block(&nodes, coordinating, &[silent]);
-    let started = Instant::now();
-    commit();
-    nodes.kill(silent);
-    wait_for_state(&nodes, coordinating, ID, TxnState::Complete(TxnResult::Commit)).await;
-    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
-    nodes.stop_all().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn first_batch_stops_waiting_for_a_fenced_coordinator() {
-    let (mut nodes, coordinating, leader_id) = start_with_separate_roles().await;
-    let producer = init(&mut connect(&nodes, coordinating));
-    // Open the connection that the verification request will block on.
-    let mut conn = connect(&nodes, leader_id);
-    assert_eq!(produce(&mut conn, 11, &producer, 0), ErrorCode::TransactionAbortable);
-    block(&nodes, leader_id, &[coordinating]);
-    let started = Instant::now();
-    conn.send_pipelined(
-        11,
-        &[plain(crate::support::txn::TOPIC, 1, 30_000, &["a".into()]), one_batch(&producer, 0)],
-    )
-    .unwrap();
-    let mut code = || {
-        ErrorCode::from(
-            conn.read::<ProduceRequest>(11).unwrap().unwrap().1.responses[0].partition_responses[0]
-                .error_code,
-        )
-    };
-    // The first response is sent once the second request starts to wait.
-    assert_eq!(code(), ErrorCode::None);
-    nodes.kill(coordinating);
-    assert_eq!(code(), ErrorCode::NotEnoughReplicas);
-    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
-    nodes.stop_all().await;
-}
-
 /// On `OUT_OF_ORDER_SEQUENCE_NUMBER`, librdkafka would abort the transaction.
 #[tokio::test(flavor = "multi_thread")]
 async fn batch_after_one_that_found_no_coordinator_is_retriable() {

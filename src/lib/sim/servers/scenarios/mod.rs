@@ -8,10 +8,12 @@ mod hung_disks;
 mod isolation;
 mod late_requests;
 mod lost_majority;
+mod missing_peers;
 mod requests;
 mod silent_connections;
 mod steps;
 mod syncs;
+mod transactional_producer;
 
 use std::sync::Arc;
 
