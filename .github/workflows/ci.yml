@@ -46,7 +46,9 @@ jobs:
       - name: Lint and link for macOS
         run: .ci/macos
       - name: Run the tests with the portable code
-        run: CI='' cargo test --locked --features portable --no-fail-fast
+        run: |
+          CI='' cargo test --locked --features portable --no-fail-fast
+          CI='' tests/slow --locked --features portable
 
   macos:
     runs-on: macos-15
@@ -56,10 +58,11 @@ jobs:
       - name: Install Rust
         run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Run the demo
-        run: cargo run --locked -- cluster run -- sh examples/pipeline.sh
+        run: cargo --locked demo
       # Without CI, those that need a Linux namespace are skipped.
       - name: Run the tests
         if: ${{ !cancelled() }}
         run: |
           ulimit -n 10240
           CI='' cargo test --locked --no-fail-fast
+          CI='' tests/slow --locked

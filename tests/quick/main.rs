@@ -2,6 +2,7 @@
 //! run of each thing that the README promises. All other ones are in `tests/it`.
 #![allow(clippy::unwrap_used, missing_docs)]
 mod console;
+mod demo;
 mod hazards;
 #[cfg(target_os = "linux")]
 mod power_loss;

@@ -1,5 +1,4 @@
-//! The seeds that every `cargo test` runs, the replay test, and the proof that the checkers detect
-//! planted bugs.
+//! The fixed seeds, the replay test, and the proof that the checkers detect planted bugs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,8 +10,10 @@ use super::seeds::requested_seeds;
 use super::simulation::Simulation;
 use crate::broker::partition::planted::DriverBug;
 
-/// The seeds to run unless `KLOG_SIM_SEEDS` is set.
-const DEFAULT_SEEDS: Range<u64> = 0..200;
+/// The seeds of the test of the invariants, unless `KLOG_SIM_SEEDS` is set.
+const QUICK_SEEDS: Range<u64> = 0..20;
+/// Enough seeds to reach every scenario.
+const SLOW_SEEDS: Range<u64> = 0..200;
 
 /// A failed run. `invariant` is `None` for a panic.
 struct Failure {
@@ -52,36 +53,60 @@ fn run_world(simulation: impl FnOnce() -> Simulation + UnwindSafe) -> Result<Sum
 }
 
 fn seeds() -> Range<u64> {
-    requested_seeds().unwrap_or(DEFAULT_SEEDS)
+    requested_seeds().unwrap_or(SLOW_SEEDS)
 }
 
 #[test]
 fn invariants_hold_1_of_4() {
-    check_seeds(0);
+    check_seeds(requested_seeds().unwrap_or(QUICK_SEEDS), 0);
 }
 
 #[test]
 fn invariants_hold_2_of_4() {
-    check_seeds(1);
+    check_seeds(requested_seeds().unwrap_or(QUICK_SEEDS), 1);
 }
 
 #[test]
 fn invariants_hold_3_of_4() {
-    check_seeds(2);
+    check_seeds(requested_seeds().unwrap_or(QUICK_SEEDS), 2);
 }
 
 #[test]
 fn invariants_hold_4_of_4() {
-    check_seeds(3);
+    check_seeds(requested_seeds().unwrap_or(QUICK_SEEDS), 3);
+}
+
+#[test]
+#[ignore = "tests/slow runs it"]
+fn many_seeds_pass_1_of_4() {
+    check_seeds(SLOW_SEEDS, 0);
+}
+
+#[test]
+#[ignore = "tests/slow runs it"]
+fn many_seeds_pass_2_of_4() {
+    check_seeds(SLOW_SEEDS, 1);
+}
+
+#[test]
+#[ignore = "tests/slow runs it"]
+fn many_seeds_pass_3_of_4() {
+    check_seeds(SLOW_SEEDS, 2);
+}
+
+#[test]
+#[ignore = "tests/slow runs it"]
+fn many_seeds_pass_4_of_4() {
+    check_seeds(SLOW_SEEDS, 3);
 }
 
 /// Runs every fourth seed, so that four threads can share the range.
-fn check_seeds(first: usize) {
+fn check_seeds(seeds: Range<u64>, first: usize) {
     let mut failures = Vec::new();
     let mut acked = 0;
     let mut count = 0;
     let mut reached = BTreeMap::<Scenario, u32>::new();
-    for seed in seeds().skip(first).step_by(4) {
+    for seed in seeds.clone().skip(first).step_by(4) {
         count += 1;
         match run(seed, None) {
             Ok(summary) => {
@@ -103,7 +128,7 @@ fn check_seeds(first: usize) {
         failures.len(),
         failures.join("\n")
     );
-    if seeds() == DEFAULT_SEEDS {
+    if seeds == SLOW_SEEDS {
         assert!(acked > 20 * count, "the producers made too little progress");
         assert!(
             Scenario::ALL.iter().all(|scenario| reached.contains_key(scenario)),
@@ -119,10 +144,11 @@ fn node_registers_again_after_a_delayed_registration() {
 }
 
 #[test]
+#[ignore = "tests/slow runs it"]
 fn storage_faults_are_repaired() {
     let mut failures = Vec::new();
     let mut repairs_count = 0;
-    for seed in if seeds() == DEFAULT_SEEDS { 0..40 } else { seeds() } {
+    for seed in if seeds() == SLOW_SEEDS { 0..40 } else { seeds() } {
         match catch_unwind(|| Simulation::new(seed, None).with_storage_faults().run()) {
             Ok(Ok(summary)) => repairs_count += summary.repairs_count,
             Ok(Err(violation)) => failures.push(format!("KLOG_SIM_SEEDS={seed}: {violation}")),
@@ -131,14 +157,15 @@ fn storage_faults_are_repaired() {
     }
     eprintln!("{repairs_count} repairs");
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert!(repairs_count >= 40 || seeds() != DEFAULT_SEEDS, "too few faults were injected");
+    assert!(repairs_count >= 40 || seeds() != SLOW_SEEDS, "too few faults were injected");
 }
 
 #[test]
+#[ignore = "tests/slow runs it"]
 fn stale_replicas_change_no_data() {
     let mut failures = Vec::new();
     let mut reached = BTreeMap::<Scenario, u32>::new();
-    for seed in if seeds() == DEFAULT_SEEDS { 0..40 } else { seeds() } {
+    for seed in if seeds() == SLOW_SEEDS { 0..40 } else { seeds() } {
         match run_with_stale_replicas(seed, None) {
             Ok(summary) => summary
                 .scenarios
@@ -153,22 +180,23 @@ fn stale_replicas_change_no_data() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(
         Scenario::STALE.iter().all(|scenario| reached.contains_key(scenario))
-            || seeds() != DEFAULT_SEEDS,
+            || seeds() != SLOW_SEEDS,
         "a scenario was never reached"
     );
 }
 
 #[test]
+#[ignore = "tests/slow runs it"]
 fn share_group_invariants_hold() {
     let mut accepted_count = 0;
-    for seed in if seeds() == DEFAULT_SEEDS { 0..16 } else { seeds() } {
+    for seed in if seeds() == SLOW_SEEDS { 0..16 } else { seeds() } {
         let summary = run_with_share_group(seed, None)
             .unwrap_or_else(|failure| panic!("KLOG_SIM_SEEDS={seed}: {}", failure.message));
         accepted_count += summary.accepted_count;
     }
     eprintln!("{accepted_count} accepts confirmed");
     assert!(
-        accepted_count >= 600 || seeds() != DEFAULT_SEEDS,
+        accepted_count >= 600 || seeds() != SLOW_SEEDS,
         "the share group made too little progress"
     );
 }
@@ -193,6 +221,7 @@ fn a_seed_replays_the_same_trace() {
 /// A panic or a violation of another invariant does not count. The tests above show that the same
 /// seeds pass without the bug.
 #[test]
+#[ignore = "tests/slow runs it"]
 fn every_planted_bug_violates_its_invariant() {
     let mut missed = Vec::new();
     for &(bug, expected, known_seed) in PLANTED {

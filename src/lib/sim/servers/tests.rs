@@ -1,4 +1,4 @@
-//! The seeds that every `cargo test` runs, the replay test, and the planted bugs.
+//! The fixed seeds, the replay test, and the planted bugs.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,7 +11,9 @@ use crate::sim::seeds::requested_seeds;
 use super::run::run;
 
 /// The seeds to run unless `KLOG_SIM_SEEDS` is set.
-const DEFAULT_SEEDS: Range<u64> = 0..12;
+const QUICK_SEEDS: Range<u64> = 0..2;
+/// Enough seeds to reach many rare branches.
+const SLOW_SEEDS: Range<u64> = 0..12;
 
 /// Each bug, the invariant that it must violate, and a seed that finds it.
 const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
@@ -33,17 +35,28 @@ const VARIATIONS_COUNT: u64 = 60;
 
 #[test]
 fn invariants_hold_1_of_2() {
-    check_seeds(0);
+    check_seeds(requested_seeds().unwrap_or(QUICK_SEEDS), 0);
 }
 
 #[test]
 fn invariants_hold_2_of_2() {
-    check_seeds(1);
+    check_seeds(requested_seeds().unwrap_or(QUICK_SEEDS), 1);
+}
+
+#[test]
+#[ignore = "tests/slow runs it"]
+fn many_seeds_pass_1_of_2() {
+    check_seeds(SLOW_SEEDS, 0);
+}
+
+#[test]
+#[ignore = "tests/slow runs it"]
+fn many_seeds_pass_2_of_2() {
+    check_seeds(SLOW_SEEDS, 1);
 }
 
 /// Runs every second seed, so that two threads can share the range. A single seed prints its log.
-fn check_seeds(first: usize) {
-    let seeds = requested_seeds().unwrap_or(DEFAULT_SEEDS);
+fn check_seeds(seeds: Range<u64>, first: usize) {
     let prints_log = seeds.end - seeds.start == 1;
     let mut failures = Vec::new();
     let mut seeds_count = 0;
@@ -51,7 +64,7 @@ fn check_seeds(first: usize) {
     let mut simulated_time = Duration::ZERO;
     let mut branches: BTreeMap<Branch, u32> =
         Branch::ALL.iter().map(|branch| (*branch, 0)).collect();
-    for seed in seeds.skip(first).step_by(2) {
+    for seed in seeds.clone().skip(first).step_by(2) {
         let outcome = run(seed, requested_bug().map(|(bug, _)| bug));
         if prints_log {
             eprint!("{}", outcome.log);
@@ -77,7 +90,7 @@ fn check_seeds(first: usize) {
         simulated_time.as_secs()
     );
     assert!(failures.is_empty(), "failed seeds: {failures:?}");
-    if requested_seeds().is_none() {
+    if seeds == SLOW_SEEDS {
         let reached_count = branches.values().filter(|count| **count > 0).count();
         assert!(2 * lossless_count >= seeds_count, "few runs have checked the clients' histories");
         assert!(4 * reached_count >= branches.len(), "the faults have had few effects");
@@ -91,6 +104,7 @@ fn coordinator_of_a_failed_log_does_not_reload_in_a_loop() {
 }
 
 #[test]
+#[ignore = "tests/slow runs it"]
 fn a_seed_replays_the_same_events() {
     let mut hashes = Vec::new();
     for seed in requested_seeds().unwrap_or(100..103) {
@@ -110,6 +124,7 @@ fn a_seed_replays_the_same_events() {
 
 /// The general workload finds each bug.
 #[test]
+#[ignore = "tests/slow runs it"]
 fn planted_bugs_are_found() {
     let mut missed = Vec::new();
     for &(bug, expected, known_seed) in PLANTED {

@@ -445,6 +445,11 @@ impl Shell {
             ["HOME", "TMPDIR", "XDG_DATA_HOME", "XDG_CONFIG_HOME"]
                 .map(|name| (name, self.home.path())),
         );
+        for name in ["LD_PRELOAD", "SLOW_SYNC_US"] {
+            if let Some(value) = std::env::var_os(name) {
+                command.env(name, value);
+            }
+        }
         // With KLOG_CLUSTER set, a page that starts no cluster fails instead of reaching the
         // developer's localhost:9092.
         command.envs([
