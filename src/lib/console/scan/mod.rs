@@ -146,8 +146,8 @@ pub async fn read_one(
     let end = offset.get().checked_add(1).and_then(Offset::new).ok_or_else(missing)?;
     let mut source = Source::new(Consumer::new(&console.dedicated_client().await?), &Silent);
     source.read(Ranges::from([(tp.clone(), offset..end)])).await?;
-    let log_ends = source.consumer.end_offsets(std::slice::from_ref(tp)).await?;
-    if log_ends.get(tp).is_none_or(|log_end| *log_end < end) {
+    let log_end = source.fetch_log_end(tp).await?;
+    if log_end.is_none_or(|log_end| log_end < end) {
         return Err(missing());
     }
     let mut found = None;

@@ -140,7 +140,7 @@ impl LagAges {
     async fn read(&mut self, client: &Client, rounds: Vec<Ranges>) -> Result<(), ClientError> {
         let consumer = Consumer::with_isolation(client, Isolation::ReadCommitted);
         let mut source = Source::new(consumer, &Silent);
-        source.consumer.enable_merge_mode(FETCH_BYTES);
+        source.limit_fetches(Some(FETCH_BYTES));
         for ranges in rounds {
             source.read(ranges.clone()).await?;
             while let Some(event) = source.next_event().await? {

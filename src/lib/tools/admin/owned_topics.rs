@@ -161,7 +161,7 @@ async fn by_records(
 
     let consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
     let mut source = Source::new(consumer, reporter);
-    source.consumer.enable_merge_mode(FETCH_BYTES);
+    source.limit_fetches(Some(FETCH_BYTES));
     source.read(ranges).await?;
     while let Some(event) = source.next_event().await? {
         let fetched = match event {

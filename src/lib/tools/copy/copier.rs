@@ -253,16 +253,16 @@ impl<'a> Copier<'a> {
     /// Drops the state of removed topics so that they can be added again. No records may be in
     /// flight.
     pub(super) fn purge_removed(&mut self) {
-        let left = &self.source.consumer.assignment() - &self.assigned;
+        let left = &self.source.assignment() - &self.assigned;
         self.source.remove(&left);
         self.routes.remove(&left);
     }
 
     /// Discards the prefetched records of each topic whose id matches the one in `source`.
     pub(super) fn close_current(&mut self, source: &Cluster) {
-        for tp in self.source.consumer.assignment() {
+        for tp in self.source.assignment() {
             let id = source.topic_id(&tp.topic);
-            if id.is_some() && id == self.source.consumer.topic_id(&tp) {
+            if id.is_some() && id == self.source.topic_id(&tp) {
                 self.routes.close(&tp.topic);
             }
         }
@@ -277,7 +277,7 @@ impl<'a> Copier<'a> {
         self.routes.check()?;
         let mut checkpoints = Checkpoints::new();
         for tp in self.assigned.iter().filter(|tp| !self.routes.has_failed(&tp.topic)) {
-            let Some(position) = self.source.consumer.position(tp) else { continue };
+            let Some(position) = self.source.fetch_position(tp) else { continue };
             // A fetch may reach beyond the end.
             let at = self.source.end(tp).map_or(position, |end| position.min(end));
             checkpoints.insert(tp.clone(), self.checkpoint_at(tp, at));
@@ -309,9 +309,9 @@ impl<'a> Copier<'a> {
     fn checkpoint_at(&self, tp: &TopicPartition, at: Offset) -> (Offset, OffsetMap) {
         let mut offset_map =
             self.routes.deliveries().offset_maps.get(tp).cloned().unwrap_or_default();
-        offset_map.topic = self.source.consumer.topic_id(tp);
+        offset_map.topic = self.source.topic_id(tp);
         offset_map.target = self.routes.target_id(&tp.topic);
-        offset_map.epoch = self.source.consumer.epoch_before(tp, at);
+        offset_map.epoch = self.source.epoch_before(tp, at);
         (at, offset_map)
     }
 

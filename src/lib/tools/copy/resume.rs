@@ -307,7 +307,7 @@ impl<'a> CopyPlan<'a> {
         let start = [(tp.clone(), Position::At(Offset::ZERO), None)];
         let fetch = async {
             source.add(&start, &self.to.client.cluster()).await?;
-            while source.consumer.cached_end_offset(&tp).is_none() {
+            while !source.has_fetched(&tp) {
                 if let Some(SourceEvent::Failed { error, .. }) = source.next(POLL_TIMEOUT).await? {
                     return Err(error);
                 }

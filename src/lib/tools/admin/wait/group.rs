@@ -89,7 +89,7 @@ impl GroupWait {
         source: &mut Source<'_>,
         is_first: bool,
     ) -> Result<Shortfall, ClientError> {
-        let client = source.consumer.client().clone();
+        let client = source.client().clone();
         let group = GroupState::fetch(&client.admin(), &self.group).await?;
         self.members = group.info.members.len();
         self.has_no_members = group.info.members_count() == Some(0);
@@ -171,7 +171,7 @@ impl GroupWait {
             )]));
         }
         if group.info.members.is_empty() || !shows_subscriptions(&group.info) {
-            let found = repartition::find(source.consumer.client(), &self.group).await?;
+            let found = repartition::find(source.client(), &self.group).await?;
             self.topics.extend(found);
         }
 
@@ -189,7 +189,7 @@ impl GroupWait {
         source: &mut Source<'_>,
         group: &GroupState,
     ) -> Result<Shortfall, ClientError> {
-        let client = source.consumer.client().clone();
+        let client = source.client().clone();
         let states = self.observe(&client, group).await?;
         // This comes first, because the group may have committed other records at these offsets.
         let lost = self.find_truncated(&client, &states).await?;

@@ -43,7 +43,7 @@ pub(in crate::tools) async fn find(
     if empty.is_empty() {
         return Ok(found);
     }
-    let admin = source.consumer.client().admin();
+    let admin = source.client().admin();
     let now = Watermarks::fetch(&admin, &empty, Isolation::ReadCommitted).await?.require_all()?;
     for tp in empty {
         let range = &ranges[&tp];

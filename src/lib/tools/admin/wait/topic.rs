@@ -68,7 +68,7 @@ impl TopicWait {
 
     /// Counts the records after [`Self::positions`], and describes what is missing.
     async fn count_new(&mut self, source: &mut Source<'_>) -> Result<Vec<String>, ClientError> {
-        let client = source.consumer.client().clone();
+        let client = source.client().clone();
         let info = client.refresh_topic(&self.topic, false).await?;
         let tps: Vec<_> = info.partitions.iter().map(|partition| info.tp(partition)).collect();
         let stable = Watermarks::fetch(&client.admin(), &tps, Isolation::ReadCommitted)

@@ -110,7 +110,7 @@ impl Saver<'_, '_> {
         let has_holes = self.may_be_compacted(tp) && fetched.has_removed_before(end);
         let saved = self.partition(tp);
         saved.end = end.get();
-        saved.epoch = source.consumer.epoch_before(tp, end).map(|epoch| epoch.get());
+        saved.epoch = source.epoch_before(tp, end).map(|epoch| epoch.get());
         saved.may_lack_tombstones |= has_holes;
         Ok(())
     }

@@ -6,10 +6,12 @@
 //! [`backward_search`](super::backward_search) yields successively earlier ranges for it.
 
 mod ends;
+mod fetching;
 mod follow;
 mod group;
 mod monitor;
 mod plan;
+mod session;
 mod subscription;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -23,10 +25,10 @@ use monitor::Monitor;
 pub use plan::{Plan, PlanParams};
 pub use subscription::Subscription;
 
-use crate::client::{ClientError, Cluster, Consumer, Event, Fetched, Position};
+use crate::client::{Client, ClientError, Cluster, Consumer, Event, Fetched, Position};
 use crate::tools::offsets::NO_LEADER_TIMEOUT;
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicId, TopicName, TopicPartition};
+use crate::types::{LeaderEpoch, Offset, TopicId, TopicName, TopicPartition};
 
 /// The longest wait for records between two checks of the ends and the timers.
 pub const POLL_TIMEOUT: Duration = Duration::from_millis(200);
@@ -284,6 +286,27 @@ impl<'a> Source<'a> {
             return Some(position);
         }
         self.end(self.finished.get(tp)?).map(|end| end.min(position))
+    }
+
+    /// Returns the client that reads.
+    pub fn client(&self) -> &Client {
+        self.consumer.client()
+    }
+
+    /// Returns all partitions that the source holds, including those that have ended or failed.
+    pub fn assignment(&self) -> BTreeSet<TopicPartition> {
+        self.consumer.assignment()
+    }
+
+    /// Returns the id of the topic that the offsets of a partition refer to, if it has one.
+    pub(crate) fn topic_id(&self, tp: &TopicPartition) -> Option<TopicId> {
+        self.consumer.topic_id(tp)
+    }
+
+    /// Returns the leader epoch of the record before `offset`, if that was read recently. A reader
+    /// that resumes there needs it to detect a truncation.
+    pub(crate) fn epoch_before(&self, tp: &TopicPartition, offset: Offset) -> Option<LeaderEpoch> {
+        self.consumer.epoch_before(tp, offset)
     }
 
     fn set_plan(&mut self, plan: Plan) {

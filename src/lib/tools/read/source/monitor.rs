@@ -46,6 +46,18 @@ impl<'a> Source<'a> {
         }
     }
 
+    /// Returns whether the last attempt to fetch metadata reached no broker.
+    pub fn is_unreachable(&self) -> bool {
+        self.consumer.unreachable().is_some()
+    }
+
+    /// Returns why records cannot arrive now: no broker is reachable, or the last fetch of an open
+    /// partition has failed.
+    pub fn outage_cause(&self) -> Option<ClientError> {
+        let fetch_error = || self.open.iter().find_map(|tp| self.consumer.fetch_error(tp));
+        self.consumer.unreachable().or_else(fetch_error)
+    }
+
     pub(super) fn count(&self, fetched: &Fetched) {
         let Some(status) = self.status() else { return };
         status.records_in.add(fetched.records_count());
