@@ -12,9 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use klog::client::{
-    ClientError, CommitResults, CommittedOffset, Consumer, ConsumerConfig, ErrorCode,
-};
+use klog::client::{ClientError, CommitResults, ConsumerConfig, ErrorCode};
+use klog::internal::tools::read::source::Source;
 use klog::types::{Offset, TopicPartition};
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -99,7 +98,7 @@ impl Committer {
     /// [`Committer::is_due`]. Fails on a fatal error.
     pub fn commit_in_background(
         &mut self,
-        consumer: &Consumer,
+        source: &Source<'_>,
         positions: Positions,
     ) -> Result<(), ClientError> {
         self.last_commit = Instant::now();
@@ -108,12 +107,12 @@ impl Committer {
         {
             self.handle_response(offsets, response)?;
         }
-        let mut changed = self.committable(consumer, positions);
+        let mut changed = self.committable(source, positions);
         changed.retain(|tp, offset| self.committed.get(tp) != Some(offset));
         if !changed.is_empty() {
             self.mark_sent(&changed);
             let (sender, response) = oneshot::channel();
-            let commit = consumer.commit_each(&to_commit(consumer, &changed));
+            let commit = source.commit(&changed);
             let send_response = async move {
                 let _ = sender.send(commit.await);
             };
@@ -127,7 +126,7 @@ impl Committer {
     /// error, if there was one.
     pub async fn commit_and_wait(
         &mut self,
-        consumer: &Consumer,
+        source: &Source<'_>,
         positions: Positions,
     ) -> Result<Option<ClientError>, ClientError> {
         // This commit supersedes the one in flight.
@@ -140,11 +139,11 @@ impl Committer {
             // for the task again.
             self.in_flight = None;
         }
-        let mut offsets = self.committable(consumer, positions);
+        let mut offsets = self.committable(source, positions);
         offsets
             .retain(|tp, offset| self.sent.contains(tp) || self.committed.get(tp) != Some(offset));
         self.mark_sent(&offsets);
-        let response = consumer.commit_each(&to_commit(consumer, &offsets)).await;
+        let response = source.commit(&offsets).await;
         self.handle_response(offsets, response)
     }
 
@@ -165,11 +164,11 @@ impl Committer {
     }
 
     /// Returns the positions in assigned partitions.
-    fn committable(&self, consumer: &Consumer, mut positions: Positions) -> Positions {
+    fn committable(&self, source: &Source<'_>, mut positions: Positions) -> Positions {
         if self.interval.is_none() {
             return Positions::new();
         }
-        let assigned = consumer.assignment();
+        let assigned = source.assignment();
         positions.retain(|tp, _| assigned.contains(tp));
         positions
     }
@@ -223,14 +222,6 @@ impl Committer {
         self.out.debug(format!("offset commit failed: {error}"));
         if failure == CommitFailure::Retriable { Ok(Some(error)) } else { Ok(None) }
     }
-}
-
-fn to_commit(consumer: &Consumer, positions: &Positions) -> Vec<(TopicPartition, CommittedOffset)> {
-    let committed = |tp, offset| CommittedOffset {
-        epoch: consumer.epoch_before(tp, offset),
-        ..CommittedOffset::at(offset)
-    };
-    positions.iter().map(|(tp, offset)| (tp.clone(), committed(tp, *offset))).collect()
 }
 
 impl CommitFailure {

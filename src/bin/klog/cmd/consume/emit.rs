@@ -9,28 +9,29 @@ use klog::internal::tools::read::source::{POLL_TIMEOUT, read_up_to};
 use super::merge::{Item, Merge, WaitPolicy};
 use super::parallel::Printing;
 use super::poll::Poller;
-use super::reading::Reading;
 use super::sink::StopReason;
 
 impl Poller<'_, '_> {
     /// Prints the records before the end of the range, or adds them to the merge. Returns whether
     /// `-c` is reached.
     pub fn emit(&mut self, fetched: &Fetched) -> anyhow::Result<bool> {
-        let Reading { sink, source, .. } = &mut self.reading;
         let tp = fetched.tp();
-        let end = source.end(tp);
+        let end = self.reading.source.end(tp);
         if let Some(merge) = &mut self.merge {
             merge.push_fetch(fetched, end);
             return if merge.is_due() { self.emit_merged(false) } else { Ok(false) };
         }
 
-        let index = sink.index(tp);
-        let flow = sink.print_batches(Printing { consumer: &source.consumer, fetched, index, end });
+        let mut commits = self.reading.commits();
+        let index = commits.index(tp);
+        let flow = Printing { sink: self.sink, commits, fetched, index, end }.print_batches();
         match flow.break_value().transpose()? {
             Some(StopReason::CountReached) => return Ok(true),
-            Some(StopReason::Revoked) => source.reopen(tp),
+            Some(StopReason::Revoked) => self.reading.source.reopen(tp),
             // Transaction markers, aborted records and filtered records also count as consumed.
-            Some(StopReason::RangeEnd) | None => sink.skip_to(index, read_up_to(fetched, end)),
+            Some(StopReason::RangeEnd) | None => {
+                self.reading.commits().skip_to(index, read_up_to(fetched, end), &self.sink.stdout);
+            }
         }
         Ok(false)
     }
@@ -47,24 +48,19 @@ impl Poller<'_, '_> {
     }
 
     fn emit_round(&mut self, merge: &mut Merge, is_final: bool) -> anyhow::Result<bool> {
-        let Reading { sink, source, .. } = &mut self.reading;
+        let Poller { reading, sink, .. } = self;
+        let mut commits = reading.commits();
+        let source = commits.source;
         let wait_max = if is_final {
             Some(Duration::ZERO)
         } else {
             (!source.has_end()).then_some(POLL_TIMEOUT)
         };
-        let has_more = |tp| {
-            source
-                .consumer
-                .position(tp)
-                .zip(source.consumer.cached_end_offset(tp))
-                .is_some_and(|(position, end)| position < end)
-        };
         let behind: BTreeSet<_> = if is_final {
             source
                 .open()
                 .iter()
-                .filter(|tp| has_more(tp))
+                .filter(|tp| source.has_more(tp))
                 .chain(source.existing_ends().map(|(tp, _)| tp))
                 .collect()
         } else {
@@ -73,7 +69,7 @@ impl Poller<'_, '_> {
             source
                 .open()
                 .iter()
-                .filter(|tp| !source.has_end() && source.consumer.is_behind(tp))
+                .filter(|tp| !source.has_end() && source.may_have_more(tp))
                 .collect()
         };
 
@@ -85,15 +81,15 @@ impl Poller<'_, '_> {
             })?;
             let policy = WaitPolicy { open: source.open(), wait_max, behind: behind.clone() };
             for (tp, item) in merge.round(policy) {
-                let index = sink.index(tp);
+                let index = commits.index(tp);
                 let record = match item {
                     Item::Record(record) => record,
                     Item::SkipTo(next) => {
-                        sink.skip_to(index, next);
+                        commits.skip_to(index, next, &sink.stdout);
                         continue;
                     }
                 };
-                match sink.print_owned(&source.consumer, tp, index, &record)? {
+                match sink.print_owned(&mut commits, tp, index, &record)? {
                     Some(StopReason::CountReached) => return Ok(true),
                     // The final round does not poll again, so it ignores the rebalance.
                     Some(StopReason::Revoked) if !is_final => break 'rounds,
@@ -107,13 +103,12 @@ impl Poller<'_, '_> {
 
         let budget = merge.budget(active_count);
         let pause_changes = merge.pause_changes(budget);
-        source.consumer.enable_merge_mode(merge.fetch_bytes(budget, active_count));
+        let source = &mut reading.source;
+        source.limit_fetches(Some(merge.fetch_bytes(budget, active_count)));
         for (tp, is_full) in pause_changes {
             // A finished partition stays paused.
-            if is_full {
-                source.consumer.pause(&tp)
-            } else if source.open().contains(&tp) {
-                source.consumer.resume(&tp)
+            if is_full || source.open().contains(&tp) {
+                source.set_paused(&tp, is_full);
             }
         }
         Ok(false)

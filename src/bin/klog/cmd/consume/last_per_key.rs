@@ -13,14 +13,16 @@
 
 use std::ops::ControlFlow;
 
-use klog::client::{ClientError, Consumer, ConsumerRecord, Fetched, Position};
+use klog::client::{ClientError, ConsumerRecord, Fetched, Position};
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::tools::ToolErrorKind;
-use klog::internal::tools::read::source::{Plan, Ranges, Source};
+use klog::internal::tools::read::source::{Plan, Ranges};
 use klog::types::{Offset, TopicPartition};
 
+use super::commits::Commits;
 use super::key_offsets::KeyOffsets;
 use super::options::Options;
+use super::reading::Reading;
 use super::sink::Sink;
 use super::stdout::FlushUntil;
 use crate::error::{Code, Failure};
@@ -168,7 +170,11 @@ fn check_shared_keys(partitions: &[Partition]) -> Result<(), Failure> {
 }
 
 /// Prints the last record of each key in the ranges of `plan`.
-pub async fn run(sink: &mut Sink<'_>, source: &mut Source<'_>, plan: &Plan) -> anyhow::Result<()> {
+pub async fn run(
+    reading: &mut Reading<'_>,
+    sink: &mut Sink<'_>,
+    plan: &Plan,
+) -> anyhow::Result<()> {
     let range = sink.options.range;
     let wants_all = wants_all(sink.options);
     let partition = |(tp, start): (TopicPartition, Position)| Partition {
@@ -189,15 +195,15 @@ pub async fn run(sink: &mut Sink<'_>, source: &mut Source<'_>, plan: &Plan) -> a
     };
 
     let mut partitions: Vec<Partition> = plan.positions().into_iter().map(partition).collect();
-    let _ = run_pass(sink, source, Pass::Select, &mut partitions, plan).await?;
+    let _ = run_pass(reading, sink, Pass::Select, &mut partitions, plan).await?;
     check_shared_keys(&partitions)?;
 
     for partition in &mut partitions {
         partition.start_printing();
     }
-    let printed = run_pass(sink, source, Pass::Print, &mut partitions, plan).await?;
+    let printed = run_pass(reading, sink, Pass::Print, &mut partitions, plan).await?;
     let is_complete = printed.is_continue();
-    sink.flush(&source.consumer, FlushUntil::Written)?;
+    sink.flush(&mut reading.commits(), FlushUntil::Written)?;
     for partition in
         partitions.iter_mut().filter(|partition| is_complete && !partition.follows_compaction)
     {
@@ -208,7 +214,7 @@ pub async fn run(sink: &mut Sink<'_>, source: &mut Source<'_>, plan: &Plan) -> a
                 "{}: compaction or retention removed {count} of the result during the run",
                 partition.tp
             );
-            sink.report_incomplete(&source.consumer, &Failure::failed(Code::SourceCut, message));
+            reading.report_incomplete(&Failure::failed(Code::SourceCut, message), sink);
         }
     }
 
@@ -229,15 +235,12 @@ pub async fn run(sink: &mut Sink<'_>, source: &mut Source<'_>, plan: &Plan) -> a
             names.join(", ")
         );
         let hint = "omit the end in -o to get the current values";
-        sink.report_incomplete(
-            &source.consumer,
-            &Failure::failed(Code::SourceCut, message).hint(hint),
-        );
+        reading.report_incomplete(&Failure::failed(Code::SourceCut, message).hint(hint), sink);
     }
 
     let null_keys: u64 = partitions.iter().map(|partition| partition.null_keys).sum();
     if null_keys > 0 {
-        sink.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
+        reading.out.info(format!("skipped {} without a key", count_of(null_keys, "record")));
     }
     Ok(())
 }
@@ -248,8 +251,8 @@ fn wants_all(options: &Options) -> bool {
 
 /// Reads all partitions, which are sorted, to their ends. Breaks if `-c` is reached.
 async fn run_pass(
+    reading: &mut Reading<'_>,
     sink: &mut Sink<'_>,
-    source: &mut Source<'_>,
     pass: Pass,
     partitions: &mut [Partition],
     plan: &Plan,
@@ -263,7 +266,7 @@ async fn run_pass(
         if ranges.is_empty() {
             return Ok(ControlFlow::Continue(()));
         }
-        let cluster = source.consumer.client().cluster();
+        let cluster = reading.source.client().cluster();
         let is_recreated = |tp: &&TopicPartition| {
             cluster.is_recreated(&tp.topic, plan.metadata.topic_id(&tp.topic))
         };
@@ -271,18 +274,18 @@ async fn run_pass(
             return Err(ClientError::TopicRecreated { tp: tp.clone() }.into());
         }
 
-        source.read(ranges.clone()).await?;
+        reading.source.read(ranges.clone()).await?;
         loop {
-            let fetched = match sink.wait(source.next_records(), "timed out before the end").await?
-            {
+            let next = reading.source.next_records();
+            let fetched = match sink.wait(next, "timed out before the end").await? {
                 Ok(Some((fetched, _))) => fetched,
                 Ok(None) => break,
                 Err(gap) if matches!(gap.kind, ToolErrorKind::SourceGap) => {
                     // The current values of a whole log do not include those that it has lost.
                     if wants_all(sink.options) {
-                        sink.out.warn(gap.message);
+                        reading.out.warn(gap.message);
                     } else {
-                        sink.report_incomplete(&source.consumer, &gap.into());
+                        reading.report_incomplete(&gap.into(), sink);
                     }
                     continue;
                 }
@@ -296,7 +299,7 @@ async fn run_pass(
             match pass {
                 Pass::Select => partition.select(&fetched, sink.options)?,
                 Pass::Print => {
-                    let flow = print_selected(sink, &source.consumer, partition, &fetched)?;
+                    let flow = print_selected(sink, &mut reading.commits(), partition, &fetched)?;
                     if flow.is_break() {
                         return Ok(flow);
                     }
@@ -316,11 +319,11 @@ async fn run_pass(
 /// Runs the second pass over one fetch. Breaks if `-c` is reached.
 fn print_selected(
     sink: &mut Sink<'_>,
-    consumer: &Consumer,
+    commits: &mut Commits<'_>,
     partition: &mut Partition,
     fetched: &Fetched,
 ) -> anyhow::Result<ControlFlow<()>> {
-    let index = sink.index(fetched.tp());
+    let index = commits.index(fetched.tp());
     let limit = partition.limit(fetched);
     let is_wanted = partition.replaced < partition.vanished.len()
         || partition.selected.get(partition.passed).is_some_and(|next| *next < limit);
@@ -337,7 +340,7 @@ fn print_selected(
             if !is_printed {
                 return ControlFlow::Continue(());
             }
-            let stop = sink.finish_record(consumer, fetched.tp(), index, record.offset.next());
+            let stop = sink.finish_record(commits, fetched.tp(), index, record.offset.next());
             stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
         })?;
         if flow.break_value().transpose()?.is_some() {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, Consumer};
+use klog::client::ClientError;
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::tools::CancellationToken;
-use klog::internal::tools::read::source::POLL_TIMEOUT;
+use klog::internal::tools::read::source::{POLL_TIMEOUT, Source};
 use klog::types::{Offset, TopicPartition};
 
 use super::committer::Committer;
@@ -32,8 +32,8 @@ pub struct Membership {
     pub owned: BTreeSet<TopicPartition>,
     /// The group's name, until klog has printed the notice that committed offsets override `-o`.
     pub resume_notice: Option<String>,
-    /// With `--exec`, the number of records that are finished. The printer runs ahead of that.
-    pub finished_count: Option<u64>,
+    /// Whether `--exec` gets the records.
+    pub runs_commands: bool,
     out: Output,
 }
 
@@ -47,7 +47,7 @@ impl Membership {
             offsets: ReadOffsets::default(),
             owned: BTreeSet::new(),
             resume_notice: has_explicit_start.then(|| group.to_owned()),
-            finished_count: mode.exec().map(|_| 0),
+            runs_commands: mode.exec().is_some(),
             out: session.out,
         })
     }
@@ -56,11 +56,11 @@ impl Membership {
     /// stdout or finished by `--exec`. Fails if stdout is a file that cannot be synced.
     pub fn positions(
         &mut self,
-        consumer: &Consumer,
+        source: &Source<'_>,
         stdout: &mut TrackedStdout,
     ) -> io::Result<BTreeMap<TopicPartition, Offset>> {
         for tp in &self.owned {
-            if let Some(at) = consumer.position(tp) {
+            if let Some(at) = source.fetch_position(tp) {
                 self.offsets.set_start(tp, at);
             }
         }
@@ -74,7 +74,7 @@ impl Membership {
 
     pub fn commit_if_due(
         &mut self,
-        consumer: &Consumer,
+        source: &Source<'_>,
         stdout: &mut TrackedStdout,
     ) -> anyhow::Result<()> {
         // This also frees what is stored for each unread record.
@@ -82,8 +82,8 @@ impl Membership {
         if !self.committer.is_due() {
             return Ok(());
         }
-        let positions = self.positions(consumer, stdout)?;
-        Ok(self.committer.commit_in_background(consumer, positions)?)
+        let positions = self.positions(source, stdout)?;
+        Ok(self.committer.commit_in_background(source, positions)?)
     }
 
     /// Warns if the commit before a rebalance has failed.
@@ -108,7 +108,7 @@ impl Membership {
     /// Waits for the reader of stdout, and commits what it has processed. Fails if the reader has.
     pub async fn finish(
         &mut self,
-        consumer: &Consumer,
+        source: &Source<'_>,
         stdout: &mut TrackedStdout,
         shutdown: &CancellationToken,
         end: RunEnd,
@@ -123,13 +123,13 @@ impl Membership {
             self.out
                 .warn("records not yet read from stdout are not committed and will be redelivered");
         }
-        let keep_alive = || consumer.keep_alive();
+        let keep_alive = || source.keep_alive();
         let processed = wait_for_reader(stdout, end, shutdown, &keep_alive).await;
         self.offsets.advance(stdout.read());
         let has_succeeded = matches!(processed, Processed::BeforeLastRead);
         let (mut message, undone) = match processed {
             Processed::AllRead(watcher) => {
-                let committed = self.commit_final(consumer, stdout, records_count).await;
+                let committed = self.commit_final(source, stdout, records_count).await;
                 if let Some(watcher) = watcher {
                     watcher.hand_over(&self.offsets.undo_all());
                 }
@@ -143,7 +143,7 @@ impl Membership {
             Processed::Nothing(reason) => (reason, self.offsets.undo_all()),
         };
 
-        let committed = self.commit_final(consumer, stdout, records_count).await;
+        let committed = self.commit_final(source, stdout, records_count).await;
         let positions = self.offsets.positions();
         let (moved, stuck): (BTreeMap<_, _>, BTreeMap<_, _>) =
             undone.into_iter().partition(|(tp, _)| {
@@ -171,15 +171,15 @@ impl Membership {
     /// Commits the final offsets, and retries retriable errors for a short time.
     async fn commit_final(
         &mut self,
-        consumer: &Consumer,
+        source: &Source<'_>,
         stdout: &mut TrackedStdout,
         records_count: u64,
     ) -> anyhow::Result<()> {
         let deadline = Instant::now() + LAST_COMMIT_MAX;
-        let positions = self.positions(consumer, stdout)?;
+        let positions = self.positions(source, stdout)?;
         if !self.committer.has_uncommitted(&positions) {
             // This only repeats confirmed offsets, so an unavailable coordinator is no failure.
-            let commit = self.committer.commit_and_wait(consumer, positions);
+            let commit = self.committer.commit_and_wait(source, positions);
             if let Ok(Err(error)) = tokio::time::timeout(LAST_COMMIT_MAX, commit).await {
                 self.out.debug(format!("cannot repeat the last offset commit: {error}"));
             }
@@ -188,7 +188,7 @@ impl Membership {
             }
             return Ok(());
         }
-        while let Some(error) = self.committer.commit_and_wait(consumer, positions.clone()).await? {
+        while let Some(error) = self.committer.commit_and_wait(source, positions.clone()).await? {
             if Instant::now() > deadline {
                 let failure = error::from_client(
                     &error,
@@ -205,8 +205,7 @@ impl Membership {
         if records_count > 0 && self.committer.has_uncommitted(&positions) {
             let message = "the final offset commit was rejected (no longer a group member, or the \
                            topic was deleted); records may be redelivered";
-            let runs_commands = self.finished_count.is_some();
-            if runs_commands {
+            if self.runs_commands {
                 return Err(Failure::failed(Code::NotCommitted, message).into());
             }
             self.out.warn(message);
@@ -218,7 +217,7 @@ impl Membership {
 
     pub fn warn_evicted(&mut self) {
         self.committer.take_evicted();
-        let message = if self.finished_count.is_some() {
+        let message = if self.runs_commands {
             "removed from the group (no heartbeat for session.timeout.ms): records processed since \
              the last commit may be redelivered"
         } else {

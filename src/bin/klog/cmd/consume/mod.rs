@@ -1,15 +1,23 @@
 //! `klog consume`: prints records to stdout, up to an end or indefinitely (follow mode).
 //!
-//! `Source (prefetches) → Printer (filters, formats) → TrackedStdout (knows what was read) →
-//! ReadOffsets → Committer (in a group)`
+//! A `Reading` owns the `Source`, the group and its offsets. Its records go to one of two
+//! `Recipient`s, which move the offsets through `Commits`:
 //!
-//! `run.rs` starts the loop of a `Mode`: `poll.rs` for ranges and groups, `tail.rs`,
-//! `last_per_key.rs`, `exec/member.rs` or `share/`. All but the last write to a `Sink`.
+//! ```text
+//! Reading → Sink (filters, formats) → TrackedStdout (knows what is read) → ReadOffsets → Committer
+//!         → Feed (filters, formats) → the commands of --exec             ↗
+//! ```
+//!
+//! `run.rs` starts the loop of a `Mode`. `poll.rs` (ranges and groups), `tail.rs` and
+//! `last_per_key.rs` print, and `exec/member.rs` runs commands. `closing.rs` ends each of them.
+//! `share/` has a consumer and loops of its own.
 //! `processed.rs` decides at the end whether a group must move back because its reader failed.
 
 mod args;
 mod backlog;
+mod closing;
 mod command;
+mod commits;
 mod committer;
 mod emit;
 mod exec;
@@ -27,6 +35,7 @@ mod printer;
 mod processed;
 mod read_offsets;
 mod reading;
+mod recipient;
 mod replay;
 mod run;
 #[cfg(test)]

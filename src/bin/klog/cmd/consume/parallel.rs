@@ -2,11 +2,12 @@
 
 use std::ops::ControlFlow;
 
-use klog::client::{ClientError, Consumer, ConsumerRecord, Fetched, FetchedBatch};
+use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch};
 use klog::internal::client::StoredBatch;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::types::Offset;
 
+use super::commits::Commits;
 use super::printer::Printer;
 use super::sink::{Sink, StopReason};
 use crate::error::Failure;
@@ -30,12 +31,12 @@ const PIECES_AHEAD: usize = 8;
 /// `Break` has the reason to stop printing a fetch.
 pub(super) type Flow = ControlFlow<anyhow::Result<StopReason>>;
 
-/// A fetch and its limits.
-#[derive(Clone, Copy)]
-pub(super) struct Printing<'f> {
-    pub consumer: &'f Consumer,
-    pub fetched: &'f Fetched,
-    /// The partition's index in the sink.
+/// A fetch on its way to the sink.
+pub(super) struct Printing<'p, 'a> {
+    pub sink: &'p mut Sink<'a>,
+    pub commits: Commits<'p>,
+    pub fetched: &'p Fetched,
+    /// The partition's index in `commits`.
     pub index: usize,
     /// The end of the partition's range.
     pub end: Option<Offset>,
@@ -51,21 +52,18 @@ struct Formatted<'p, 'r> {
     error: Option<Failure>,
 }
 
-impl Sink<'_> {
-    /// Prints the records of a fetch.
-    pub(super) fn print_batches(&mut self, printing: Printing<'_>) -> Flow {
+impl Printing<'_, '_> {
+    /// Prints the records of the fetch.
+    pub(super) fn print_batches(&mut self) -> Flow {
+        let fetched = self.fetched;
         // With a small `-c`, most of the work would be wasted.
-        let needs_few = self
-            .options
-            .count
-            .is_some_and(|count| count.saturating_sub(self.printer.printed) < GROUP_RECORDS as u64);
-        let threads_count = if needs_few || printing.fetched.bytes_len() < FETCH_BYTES_MIN {
-            1
-        } else {
-            threads_count()
-        };
-        let formats_in_parallel = threads_count > 1 && self.printer.can_format_in_parallel();
-        let times = self.batch_filter();
+        let needs_few = self.sink.options.count.is_some_and(|count| {
+            count.saturating_sub(self.sink.printer.printed) < GROUP_RECORDS as u64
+        });
+        let threads_count =
+            if needs_few || fetched.bytes_len() < FETCH_BYTES_MIN { 1 } else { threads_count() };
+        let formats_in_parallel = threads_count > 1 && self.sink.printer.can_format_in_parallel();
+        let times = self.sink.batch_filter();
         let mut group = Vec::new();
         let mut group_bytes = 0;
         let mut take = |batch| match batch {
@@ -76,19 +74,19 @@ impl Sink<'_> {
                     return ControlFlow::Continue(());
                 }
                 group_bytes = 0;
-                self.print_group(printing, &std::mem::take(&mut group))
+                self.print_group(&std::mem::take(&mut group))
             }
-            Ok(batch) => batch
-                .for_each(&mut |record| self.print_record(printing, record))
-                .unwrap_or_else(fail),
+            Ok(batch) => {
+                batch.for_each(&mut |record| self.print_record(record)).unwrap_or_else(fail)
+            }
             Err(error) => {
-                self.print_group(printing, &group)?;
+                self.print_group(&group)?;
                 fail(error)
             }
         };
 
         let batches = || {
-            let stored = printing.fetched.stored_batches();
+            let stored = fetched.stored_batches();
             stored.filter(move |batch| !batch.as_ref().is_ok_and(|batch| !times.may_contain(batch)))
         };
         let decompresses_in_parallel = threads_count > 1
@@ -110,33 +108,33 @@ impl Sink<'_> {
                 take(batch.and_then(StoredBatch::decompress))?;
             }
         }
-        self.print_group(printing, &group)
+        self.print_group(&group)
     }
 
     #[inline(always)]
-    fn print_record(&mut self, printing: Printing<'_>, record: &ConsumerRecord<'_>) -> Flow {
-        if printing.end.is_some_and(|end| record.offset >= end) {
+    fn print_record(&mut self, record: &ConsumerRecord<'_>) -> Flow {
+        if self.end.is_some_and(|end| record.offset >= end) {
             return ControlFlow::Break(Ok(StopReason::RangeEnd));
         }
-        let is_printed = self.printer.print(self.stdout.buffer(), printing.fetched, record);
+        let is_printed = self.sink.printer.print(self.sink.stdout.buffer(), self.fetched, record);
         if !is_printed {
             return ControlFlow::Continue(());
         }
-        self.after_record(printing, record)
+        self.after_record(record)
     }
 
     #[inline(always)]
-    fn after_record(&mut self, printing: Printing<'_>, record: &ConsumerRecord<'_>) -> Flow {
-        let stop = self.finish_record(
-            printing.consumer,
-            printing.fetched.tp(),
-            printing.index,
+    fn after_record(&mut self, record: &ConsumerRecord<'_>) -> Flow {
+        let stop = self.sink.finish_record(
+            &mut self.commits,
+            self.fetched.tp(),
+            self.index,
             record.offset.next(),
         );
         stop.transpose().map_or(ControlFlow::Continue(()), ControlFlow::Break)
     }
 
-    fn print_group(&mut self, printing: Printing<'_>, batches: &[FetchedBatch<'_>]) -> Flow {
+    fn print_group(&mut self, batches: &[FetchedBatch<'_>]) -> Flow {
         let mut records = Vec::new();
         let mut collect = || {
             for batch in batches {
@@ -145,14 +143,14 @@ impl Sink<'_> {
                         Ok(record) => record,
                         Err(error) => return fail(error),
                     };
-                    if printing.end.is_some_and(|end| record.offset >= end) {
+                    if self.end.is_some_and(|end| record.offset >= end) {
                         return ControlFlow::Break(Ok(StopReason::RangeEnd));
                     }
-                    if self.printer.is_in_range(printing.fetched, &record) {
+                    if self.sink.printer.is_in_range(self.fetched, &record) {
                         records.push(record);
                     }
                     if records.len() == GROUP_RECORDS {
-                        self.print_records(printing, &std::mem::take(&mut records))?;
+                        self.print_records(&std::mem::take(&mut records))?;
                     }
                 }
             }
@@ -161,45 +159,44 @@ impl Sink<'_> {
 
         let flow = collect();
         // The records before an error or the end of the range.
-        self.print_records(printing, &records)?;
+        self.print_records(&records)?;
         flow
     }
 
-    fn print_records(&mut self, printing: Printing<'_>, records: &[ConsumerRecord<'_>]) -> Flow {
+    fn print_records(&mut self, records: &[ConsumerRecord<'_>]) -> Flow {
         if records.is_empty() {
             return ControlFlow::Continue(());
         }
-        let mut formatters = std::mem::take(&mut self.formatters);
-        formatters.resize_with(threads_count(), || self.printer.for_another_thread());
-        let format =
-            |printer: &mut Printer<'_>, piece| Formatted::new(printer, printing.fetched, piece);
+        let mut formatters = std::mem::take(&mut self.sink.formatters);
+        formatters.resize_with(threads_count(), || self.sink.printer.for_another_thread());
+        let fetched = self.fetched;
+        let format = |printer: &mut Printer<'_>, piece| Formatted::new(printer, fetched, piece);
         let pieces = records.chunks(PIECE_RECORDS).collect();
         let flow = in_order(&mut formatters, pieces, PIECES_AHEAD, &format, &mut |formatted| {
-            self.print_formatted(printing, formatted)
+            self.print_formatted(formatted)
         });
-        self.formatters = formatters;
+        self.sink.formatters = formatters;
         flow
     }
 
     fn print_formatted(
         &mut self,
-        printing: Printing<'_>,
         Formatted { records, text, ends, error }: Formatted<'_, '_>,
     ) -> Flow {
         let mut start = 0;
         for (record, end) in
             records.iter().zip(&ends).filter_map(|(record, end)| Some((record, (*end)?)))
         {
-            self.stdout.buffer().extend_from_slice(&text[start..end]);
-            self.printer.printed += 1;
+            self.sink.stdout.buffer().extend_from_slice(&text[start..end]);
+            self.sink.printer.printed += 1;
             start = end;
-            self.after_record(printing, record)?;
+            self.after_record(record)?;
         }
         if let Some(failure) = error {
             return ControlFlow::Break(Err(failure.into()));
         }
         for record in &records[ends.len()..] {
-            self.print_record(printing, record)?;
+            self.print_record(record)?;
         }
         ControlFlow::Continue(())
     }

@@ -5,35 +5,37 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use klog::client::Fetched;
-use klog::internal::tools::read::source::{POLL_TIMEOUT, Plan, Source, SourceEvent};
+use klog::internal::tools::read::source::{POLL_TIMEOUT, Plan, SourceEvent};
 use klog::types::TopicPartition;
 
 use super::merge::Merge;
-use super::reading::Reading;
-use super::sink::{Interrupted, Sink};
+use super::reading::{Interrupted, Reading};
+use super::sink::Sink;
 use super::stdout::FlushUntil;
 use crate::output::{self, STATUS, Unit};
 
 /// The state of the loop. `emit.rs` prints its records.
 pub struct Poller<'p, 'a> {
-    pub reading: Reading<'p, 'a>,
+    pub reading: &'p mut Reading<'a>,
+    pub sink: &'p mut Sink<'a>,
     /// Set with `--order time`.
     pub merge: Option<Merge>,
 }
 
 /// Prints until the plan is done, or until `-c`, `--timeout` or a signal ends the run.
 pub async fn run<'a>(
+    reading: &mut Reading<'a>,
     sink: &mut Sink<'a>,
-    source: &mut Source<'a>,
     plan: Plan,
 ) -> anyhow::Result<()> {
-    let mut progress = sink.out.progress("consumed", plan.total, Unit::Records);
+    let mut progress = reading.out.progress("consumed", plan.total, Unit::Records);
     if !plan.has_end() || !output::is_stdout_redirected() || sink.is_search() {
         progress.clear();
     }
-    source.publish(false);
+    reading.source.publish(false);
     let merge = sink.options.merges_by_time.then(Merge::default);
-    let mut poller = Poller { reading: Reading::start(sink, source, plan).await?, merge };
+    reading.start(plan).await?;
+    let mut poller = Poller { reading, sink, merge };
     let result = poller.run(&mut |printed| progress.set(printed)).await;
     progress.clear();
     result
@@ -45,31 +47,31 @@ impl Poller<'_, '_> {
         // still gets large writes.
         let mut is_idle = false;
         while !self.reading.source.is_done() {
-            let Reading { sink, source, .. } = &mut self.reading;
+            let Reading { source, shutdown, .. } = &mut *self.reading;
             let wait = if is_idle { POLL_TIMEOUT } else { Duration::ZERO };
             let poll_started = Instant::now();
-            if sink.shutdown.is_cancelled() {
+            if shutdown.is_cancelled() {
                 return Err(Interrupted.into());
             }
-            let polled = sink.shutdown.run_until_cancelled(source.next(wait)).await;
+            let polled = shutdown.run_until_cancelled(source.next(wait)).await;
             let event = polled.ok_or(Interrupted)??;
             if let Some(merge) = &mut self.merge {
                 merge.add_wait_time(poll_started.elapsed());
             }
 
-            let before = sink.printer.printed;
+            let before = self.sink.printer.printed;
             let has_waited = std::mem::replace(&mut is_idle, event.is_none());
             let count_reached = match event {
                 None => self.on_empty_poll(has_waited)?,
                 Some(event) => self.on_event(event).await?,
             };
-            let reading = &mut self.reading;
-            if reading.sink.printer.printed > before {
+            let reading = &mut *self.reading;
+            if self.sink.printer.printed > before {
                 reading.last_record = Instant::now();
-                on_progress(reading.sink.printer.printed);
-                STATUS.records_out.set(reading.sink.printer.printed);
-                STATUS.bytes_out.set(reading.sink.stdout.total_len());
-            } else if reading.sink.stdout.is_reader_closed() {
+                on_progress(self.sink.printer.printed);
+                STATUS.records_out.set(self.sink.printer.printed);
+                STATUS.bytes_out.set(self.sink.stdout.total_len());
+            } else if self.sink.stdout.is_reader_closed() {
                 // Do not wait for a write to fail, because there may be no more records.
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
             }
@@ -88,29 +90,30 @@ impl Poller<'_, '_> {
                 || !reading.source.has_end() && self.merge.as_ref().is_some_and(Merge::has_records);
             if has_timed_out && !reading.source.is_done() && !has_buffered() {
                 let count_reached = self.emit_merged(true)?;
-                return if count_reached { Ok(()) } else { self.reading.timed_out() };
+                return if count_reached { Ok(()) } else { self.reading.timed_out(self.sink) };
             }
-            reading.sink.commit_if_due(&reading.source.consumer)?;
+            reading.commits().commit_if_due(&mut self.sink.stdout)?;
         }
         self.emit_merged(true)?;
-        self.reading.finish().await
+        self.reading.finish(self.sink).await
     }
 
     /// Flushes the output. Returns whether `-c` is reached.
     fn on_empty_poll(&mut self, has_waited: bool) -> anyhow::Result<bool> {
         let started = Instant::now();
         if has_waited && self.merge.is_none() {
-            self.reading.commit_idle_positions(&BTreeSet::new());
+            self.reading.commit_idle_positions(&BTreeSet::new(), &mut self.sink.stdout);
         }
         let count_reached = self.emit_merged(false)?;
-        let Reading { sink, source, last_record, .. } = &mut self.reading;
-        let is_behind = |tp| source.consumer.is_behind(tp);
+        let Poller { reading, sink, .. } = self;
+        let source = &reading.source;
+        let is_behind = |tp| source.may_have_more(tp);
         if !source.has_end() && (has_waited || !source.open().iter().any(is_behind)) {
             sink.release_rows();
         }
-        sink.flush(&source.consumer, FlushUntil::Written)?;
+        sink.flush(&mut reading.commits(), FlushUntil::Written)?;
         // Time spent on a slow reader does not count towards `--timeout`.
-        *last_record += started.elapsed();
+        reading.last_record += started.elapsed();
         Ok(count_reached)
     }
 
@@ -133,7 +136,7 @@ impl Poller<'_, '_> {
             | SourceEvent::Added(_)
             | SourceEvent::Assigned(_) => {}
         }
-        self.reading.on_event(event).await?;
+        self.reading.on_event(event, self.sink).await?;
         Ok(false)
     }
 
@@ -141,9 +144,9 @@ impl Poller<'_, '_> {
     fn on_records(&mut self, fetched: &Fetched) -> anyhow::Result<bool> {
         let started = Instant::now();
         self.reading.on_fetch(fetched);
-        self.reading.sink.sample_columns(fetched);
+        self.sink.sample_columns(fetched);
         let count_reached = self.emit(fetched)?;
-        if self.reading.sink.search.is_enabled() && !count_reached {
+        if self.sink.search.is_enabled() && !count_reached {
             self.show_search_progress(fetched)?;
         }
         self.reading.exclude_catching_up(fetched, started);
@@ -154,9 +157,9 @@ impl Poller<'_, '_> {
     /// has caught up.
     fn show_search_progress(&mut self, fetched: &Fetched) -> anyhow::Result<()> {
         let is_shown = self.reading.source.has_end() || self.reading.is_before_first_ends();
-        let Reading { sink, source, .. } = &mut self.reading;
-        sink.flush(&source.consumer, FlushUntil::Written)?;
-        sink.search.add(fetched, source.end(fetched.tp()));
+        let Poller { reading, sink, .. } = self;
+        sink.flush(&mut reading.commits(), FlushUntil::Written)?;
+        sink.search.add(fetched, reading.source.end(fetched.tp()));
         if is_shown {
             sink.search.show();
         } else {
@@ -167,16 +170,15 @@ impl Poller<'_, '_> {
 
     /// Commits what was read from stdout.
     async fn commit_before_rebalance(&mut self) -> anyhow::Result<()> {
-        let Reading { sink, source, .. } = &mut self.reading;
-        sink.flush(&source.consumer, FlushUntil::Read)?;
-        let records_count = sink.records_count();
-        let Sink { membership: Some(membership), stdout, shutdown, .. } = &mut **sink else {
+        let Poller { reading, sink, .. } = self;
+        sink.flush(&mut reading.commits(), FlushUntil::Read)?;
+        let Reading { membership: Some(membership), source, shutdown, .. } = &mut **reading else {
             return Ok(());
         };
-        let positions = membership.positions(&source.consumer, stdout)?;
-        let commit = membership.committer.commit_and_wait(&source.consumer, positions);
+        let positions = membership.positions(source, &mut sink.stdout)?;
+        let commit = membership.committer.commit_and_wait(source, positions);
         let retriable_error = shutdown.run_until_cancelled(commit).await.ok_or(Interrupted)??;
-        membership.report_rebalance_commit(retriable_error, records_count);
+        membership.report_rebalance_commit(retriable_error, sink.printer.printed);
         Ok(())
     }
 

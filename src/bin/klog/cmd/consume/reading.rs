@@ -1,21 +1,27 @@
-//! What printing and `--exec` share: the source, its effects on the group's offsets, and
-//! `--timeout`.
+//! Owns what printing and `--exec` share: the source, the group and its offsets, and `--timeout`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::IsTerminal as _;
+use std::io::{self, IsTerminal as _};
 use std::time::{Duration, Instant};
 
-use klog::client::{ClientError, ErrorCode, Fetched};
-use klog::internal::tools::Side;
+use klog::client::{ClientError, Consumer, ErrorCode, Fetched};
+use klog::internal::records::jq::interrupt_long_evaluations;
 use klog::internal::tools::read::source::{Plan, Resumed, Source, SourceEvent};
+use klog::internal::tools::{CancellationToken, Side};
 use klog::types::{Offset, TopicPartition};
 
+use super::commits::Commits;
 use super::membership::Membership;
-use super::sink::{Interrupted, Sink};
+use super::mode::Mode;
+use super::options::Options;
+use super::recipient::Recipient;
+use super::stdout::TrackedStdout;
 use crate::error::hints::shell_quote;
-use crate::error::{Code, Failure};
-use crate::output::STATUS;
+use crate::error::{self, Code, Failure};
 use crate::output::report::count_of;
+use crate::output::{Output, STATUS};
+use crate::process::signals;
+use crate::session::Session;
 
 /// How long a member waits for an assignment before klog prints the reason.
 const NOTICE_AFTER: Duration = Duration::from_secs(5);
@@ -24,10 +30,17 @@ const NAMED_MAX: usize = 12;
 const SLOW_REBALANCE_HINT: &str =
     "the rebalance may be waiting for a dead member (see 'klog group describe')";
 
-/// A source whose records are taken as they arrive.
-pub struct Reading<'r, 'a> {
-    pub sink: &'r mut Sink<'a>,
-    pub source: &'r mut Source<'a>,
+/// The input of a run without `--share`. A loop takes its records, and passes them to a
+/// [`Recipient`].
+pub struct Reading<'a> {
+    pub options: &'a Options,
+    pub source: Source<'a>,
+    /// Set with `-g`.
+    pub membership: Option<Membership>,
+    pub shutdown: CancellationToken,
+    pub out: Output,
+    /// Whether a part of the result is missing. The errors are already printed.
+    pub is_incomplete: bool,
     /// The start of the idle time that `--timeout` limits.
     pub last_record: Instant,
     last_fetch: Instant,
@@ -39,27 +52,30 @@ pub struct Reading<'r, 'a> {
     announced: Option<BTreeSet<TopicPartition>>,
 }
 
-impl<'r, 'a> Reading<'r, 'a> {
-    /// Joins the group, or assigns the partitions of the plan.
-    pub async fn start(
-        sink: &'r mut Sink<'a>,
-        source: &'r mut Source<'a>,
-        plan: Plan,
-    ) -> Result<Reading<'r, 'a>, ClientError> {
-        let options = sink.options;
-        if sink.membership.is_some() {
-            source.join(plan, &options.subscription).await?;
-        } else {
-            if !plan.has_end() {
-                let interval = source.consumer.client().config().metadata_age_max;
-                source.follow(options.subscription.clone(), options.partitions.clone(), interval);
-            }
-            source.start(plan).await?;
-        }
+/// A signal ended the run.
+#[derive(Debug, thiserror::Error)]
+#[error("interrupted")]
+pub struct Interrupted;
+
+impl<'a> Reading<'a> {
+    /// Installs the signal handlers, and creates a source without partitions.
+    pub fn open(
+        session: &'a Session,
+        options: &'a Options,
+        mode: &Mode,
+    ) -> io::Result<Reading<'a>> {
+        let membership = Membership::new(session, options, mode);
+        let shutdown = signals::install_with(session.out, interrupt_long_evaluations)?;
+        let mut consumer = session.enter(|| Consumer::new(&session.client));
+        consumer.show_control(options.control);
         let now = Instant::now();
         Ok(Reading {
-            sink,
-            source,
+            options,
+            source: Source::new(consumer, &session.out),
+            membership,
+            shutdown,
+            out: session.out,
+            is_incomplete: false,
             last_record: now,
             last_fetch: now,
             first_ends: BTreeMap::new(),
@@ -69,30 +85,56 @@ impl<'r, 'a> Reading<'r, 'a> {
         })
     }
 
+    /// Joins the group, or assigns the partitions of the plan. The timers start after that.
+    pub async fn start(&mut self, plan: Plan) -> Result<(), ClientError> {
+        let Reading { options, source, .. } = self;
+        if self.membership.is_some() {
+            source.join(plan, &options.subscription).await?;
+        } else {
+            if !plan.has_end() {
+                let interval = source.client().config().metadata_age_max;
+                source.follow(options.subscription.clone(), options.partitions.clone(), interval);
+            }
+            source.start(plan).await?;
+        }
+        let now = Instant::now();
+        self.last_record = now;
+        self.last_fetch = now;
+        self.unassigned_since = now;
+        Ok(())
+    }
+
+    /// Lends the group's offsets to the recipient.
+    pub fn commits(&mut self) -> Commits<'_> {
+        Commits::new(&self.source, self.membership.as_mut())
+    }
+
     pub fn membership(&mut self) -> &mut Membership {
-        self.sink.membership.as_mut().expect("only a member gets the events of a group")
+        self.membership.as_mut().expect("only a member gets the events of a group")
     }
 
     /// Returns whether the group has assigned `tp` to this member.
     pub fn owns(&self, tp: &TopicPartition) -> bool {
-        self.sink.membership.as_ref().is_some_and(|membership| membership.owned.contains(tp))
+        self.membership.as_ref().is_some_and(|membership| membership.owned.contains(tp))
     }
 
     /// Does what an event requires apart from its records. The caller first drops the records that
     /// it holds of partitions which are assigned, revoked, lost or recreated, and commits before a
     /// revocation.
-    pub async fn on_event(&mut self, event: SourceEvent) -> anyhow::Result<()> {
+    pub async fn on_event(
+        &mut self,
+        event: SourceEvent,
+        recipient: &mut dyn Recipient,
+    ) -> anyhow::Result<()> {
         match event {
             SourceEvent::Records { fetched, .. } => self.on_fetch(&fetched),
-            SourceEvent::Gap { error, .. } => {
-                self.sink.report_incomplete(&self.source.consumer, &error.into());
-            }
+            SourceEvent::Gap { error, .. } => self.report_incomplete(&error.into(), recipient),
             SourceEvent::Truncated { .. } | SourceEvent::Added(_) => {}
             SourceEvent::Recreated(partitions) => {
                 for tp in &partitions {
                     self.forget(tp, self.source.has_end());
                     if !self.source.has_end() {
-                        self.sink.rewind(tp, Offset::ZERO);
+                        self.rewind(tp, Offset::ZERO);
                     }
                 }
             }
@@ -101,9 +143,9 @@ impl<'r, 'a> Reading<'r, 'a> {
                 was_finished: true,
                 ..
             } => {}
-            SourceEvent::Failed { error, .. } => self.fail(error)?,
+            SourceEvent::Failed { error, .. } => self.fail(error, recipient)?,
             SourceEvent::Assigned(partitions) => {
-                self.on_assigned(&partitions).await?;
+                self.on_assigned(&partitions, recipient).await?;
                 self.announce_assignment();
             }
             SourceEvent::Revoked(partitions) => self.release(&partitions),
@@ -126,10 +168,10 @@ impl<'r, 'a> Reading<'r, 'a> {
             self.membership().offsets.set_start(tp, fetched.from_offset());
         }
         if let Some(rewound) = fetched.rewound() {
-            self.sink.rewind(tp, rewound.start);
+            self.rewind(tp, rewound.start);
             // The committed offset may be reached again with another leader epoch, and must then be
             // committed again.
-            if let Some(membership) = &mut self.sink.membership {
+            if let Some(membership) = &mut self.membership {
                 membership.committer.forget(tp);
             }
         }
@@ -158,37 +200,45 @@ impl<'r, 'a> Reading<'r, 'a> {
 
     pub fn is_before_first_ends(&self) -> bool {
         let mut first_ends = self.first_ends.iter();
-        first_ends.any(|(tp, end)| self.source.consumer.position(tp).is_some_and(|at| at < *end))
+        first_ends.any(|(tp, end)| self.source.fetch_position(tp).is_some_and(|at| at < *end))
     }
 
     /// Lets the group commit positions that have advanced without a record, or the next member
     /// would reset to a different offset. The caller still holds records of the `unfinished`.
-    pub fn commit_idle_positions(&mut self, unfinished: &BTreeSet<TopicPartition>) {
-        let Some(membership) = &mut self.sink.membership else { return };
-        membership.offsets.advance(self.sink.stdout.read());
+    pub fn commit_idle_positions(
+        &mut self,
+        unfinished: &BTreeSet<TopicPartition>,
+        stdout: &mut TrackedStdout,
+    ) {
+        let Some(membership) = &mut self.membership else { return };
+        membership.offsets.advance(stdout.read());
         for (tp, committable) in membership.offsets.positions() {
             let next = self.source.position(&tp).filter(|next| committable < *next);
             if let Some(next) = next
                 && !unfinished.contains(&tp)
             {
-                let index = self.sink.index(&tp);
-                self.sink.skip_to(index, next);
+                let index = membership.offsets.index(&tp);
+                membership.offsets.add(index, next, stdout.total_len());
             }
         }
     }
 
-    async fn on_assigned(&mut self, partitions: &BTreeSet<TopicPartition>) -> anyhow::Result<()> {
-        let retry_for = match self.sink.options.timeout {
+    async fn on_assigned(
+        &mut self,
+        partitions: &BTreeSet<TopicPartition>,
+        recipient: &mut dyn Recipient,
+    ) -> anyhow::Result<()> {
+        let retry_for = match self.options.timeout {
             _ if self.source.has_end() => Duration::ZERO,
             timeout => timeout.unwrap_or(Duration::MAX),
         };
         let resuming = self.source.resume(partitions, retry_for);
-        let Some(resumed) = self.sink.shutdown.run_until_cancelled(resuming).await else {
+        let Some(resumed) = self.shutdown.run_until_cancelled(resuming).await else {
             return Ok(());
         };
         let Resumed { partitions, restarted } = resumed?;
         for tp in &restarted {
-            self.sink.rewind(tp, Offset::ZERO);
+            self.rewind(tp, Offset::ZERO);
         }
         if partitions.is_empty() {
             return Ok(());
@@ -198,14 +248,14 @@ impl<'r, 'a> Reading<'r, 'a> {
         for (tp, committed) in partitions {
             if let Some(committed) = committed {
                 if let Some(group) = resume_notice.take() {
-                    self.sink.out.info(format!(
+                    self.out.info(format!(
                         "resuming group '{group}' from its committed offsets (-o applies only to \
                          partitions without one); to reset them, run: klog group reset {} --to WHERE",
                         shell_quote(&group)
                     ));
                 }
                 self.membership().committer.set_committed(&tp, committed);
-                self.sink.printer.resume(&tp);
+                recipient.resume(&tp);
             }
             self.membership().owned.insert(tp);
         }
@@ -216,14 +266,13 @@ impl<'r, 'a> Reading<'r, 'a> {
 
     /// Tells a user at a terminal what the member reads, because it may stay blank.
     fn announce_assignment(&mut self) {
-        let Some(Membership { owned, .. }) = &self.sink.membership else { return };
-        let is_watched =
-            self.sink.prints && self.sink.out.shows_progress() && std::io::stdout().is_terminal();
+        let Some(Membership { owned, runs_commands, .. }) = &self.membership else { return };
+        let is_watched = !runs_commands && self.out.shows_progress() && io::stdout().is_terminal();
         if !is_watched || self.announced.as_ref() == Some(owned) {
             return;
         }
         let named = Vec::from_iter(owned.iter().take(NAMED_MAX).map(ToString::to_string));
-        self.sink.out.info(match owned.len() - named.len() {
+        self.out.info(match owned.len() - named.len() {
             0 if named.is_empty() => "this member has no partitions".to_owned(),
             0 => format!("this member reads {}", named.join(", ")),
             more => format!("this member reads {} and {more} more", named.join(", ")),
@@ -243,7 +292,7 @@ impl<'r, 'a> Reading<'r, 'a> {
     /// committed there.
     pub fn forget(&mut self, tp: &TopicPartition, disowns: bool) {
         self.first_ends.remove(tp);
-        if let Some(membership) = &mut self.sink.membership {
+        if let Some(membership) = &mut self.membership {
             membership.offsets.forget(tp);
             membership.committer.forget(tp);
             if disowns {
@@ -252,22 +301,46 @@ impl<'r, 'a> Reading<'r, 'a> {
         }
     }
 
-    /// Like [`Sink::fail`]. But a group member in follow mode that is denied access ends the run,
-    /// because it would keep the partition from authorized members indefinitely.
-    fn fail(&mut self, error: ClientError) -> Result<(), ClientError> {
-        let is_denied = matches!(error, ClientError::Login { .. })
-            || error.code() == Some(ErrorCode::TopicAuthorizationFailed);
-        if is_denied && self.sink.membership.is_some() && !self.source.has_end() {
+    /// Keeps a group from committing an offset past `end`, where the log was truncated.
+    fn rewind(&mut self, tp: &TopicPartition, end: Offset) {
+        if let Some(membership) = &mut self.membership {
+            membership.offsets.rewind(tp, end);
+        }
+    }
+
+    /// Prints why a part of the result is missing. The run continues, and exits with 1.
+    pub fn report_incomplete(&mut self, failure: &Failure, recipient: &mut dyn Recipient) {
+        self.is_incomplete = true;
+        // Print the earlier records before the error. If this write fails, the next one reports it.
+        let _ = recipient.write_pending(&mut self.commits());
+        self.out.error(failure);
+    }
+
+    /// Reports that one partition cannot be consumed. Returns the error instead if no broker is
+    /// reachable, or if the group has no offset and `auto.offset.reset` is `none`.
+    pub fn fail(
+        &mut self,
+        error: ClientError,
+        recipient: &mut dyn Recipient,
+    ) -> Result<(), ClientError> {
+        if matches!(error, ClientError::NoBroker { .. } | ClientError::NoOffset { .. }) {
             return Err(error);
         }
-        self.sink.fail(&self.source.consumer, error)
+        // A member in follow mode would keep the partition from authorized members indefinitely.
+        let is_denied = matches!(error, ClientError::Login { .. })
+            || error.code() == Some(ErrorCode::TopicAuthorizationFailed);
+        if is_denied && self.membership.is_some() && !self.source.has_end() {
+            return Err(error);
+        }
+        self.report_incomplete(&error::from_client(&error, error.to_string()), recipient);
+        Ok(())
     }
 
     /// Reports the topics that were deleted or recreated before their end. Call it at the end.
-    pub async fn finish(&mut self) -> anyhow::Result<()> {
-        let checked = self.sink.shutdown.run_until_cancelled(self.source.check_unfinished()).await;
+    pub async fn finish(&mut self, recipient: &mut dyn Recipient) -> anyhow::Result<()> {
+        let checked = self.shutdown.run_until_cancelled(self.source.check_unfinished()).await;
         for error in checked.ok_or(Interrupted)?? {
-            self.fail(error)?;
+            self.fail(error, recipient)?;
         }
         Ok(())
     }
@@ -275,14 +348,13 @@ impl<'r, 'a> Reading<'r, 'a> {
     /// Returns whether the member has no partitions and waits for some.
     fn is_unassigned(&self) -> bool {
         self.source.is_awaiting_assignment()
-            && self.sink.membership.as_ref().is_some_and(|membership| membership.owned.is_empty())
+            && self.membership.as_ref().is_some_and(|membership| membership.owned.is_empty())
     }
 
     /// Fails if a run with an end has failed to join the group for `default.api.timeout.ms`.
     pub fn check_join(&self) -> anyhow::Result<()> {
-        let consumer = &self.source.consumer;
-        let timeout = consumer.client().config().api_timeout;
-        match consumer.coordinator_error() {
+        let timeout = self.source.client().config().api_timeout;
+        match self.source.coordinator_error() {
             Some((age, error)) if self.source.has_end() && age >= timeout => {
                 Err(cannot_join(error))
             }
@@ -300,16 +372,15 @@ impl<'r, 'a> Reading<'r, 'a> {
         self.check_join()?;
         // The default API timeout is longer than the session timeout of a dead member (45 s), which
         // can delay a rebalance.
-        let consumer = &self.source.consumer;
         let waited = self.unassigned_since.elapsed();
-        if consumer.unreachable().is_some() || waited >= consumer.client().config().api_timeout {
+        if self.source.is_unreachable() || waited >= self.source.client().config().api_timeout {
             return Ok(());
         }
         self.last_record = Instant::now();
         if !self.has_reported_rebalance && waited >= NOTICE_AFTER {
             self.has_reported_rebalance = true;
-            let reason = consumer.coordinator_error().map(|(_, error)| error.to_string());
-            self.sink.out.info(format!(
+            let reason = self.source.coordinator_error().map(|(_, error)| error.to_string());
+            self.out.info(format!(
                 "waiting for a partition assignment: {}",
                 reason.as_deref().unwrap_or(SLOW_REBALANCE_HINT)
             ));
@@ -323,23 +394,22 @@ impl<'r, 'a> Reading<'r, 'a> {
     }
 
     pub fn has_timed_out(&self) -> bool {
-        self.sink.options.timeout.is_some_and(|timeout| self.last_record.elapsed() >= timeout)
+        self.options.timeout.is_some_and(|timeout| self.last_record.elapsed() >= timeout)
     }
 
     /// Returns the result after `--timeout`. Follow mode succeeds if it has caught up. A run with
     /// `-c` or an end fails, because its output is incomplete.
-    pub fn timed_out(&self) -> anyhow::Result<()> {
-        let consumer = &self.source.consumer;
+    pub fn timed_out(&self, recipient: &dyn Recipient) -> anyhow::Result<()> {
         if self.is_unassigned() {
             let message = "timed out waiting for a partition assignment (--timeout)";
-            return Err(match consumer.coordinator_error() {
+            return Err(match self.source.coordinator_error() {
                 Some((_, error)) => cannot_join(error),
                 None => Failure::failed(Code::Timeout, message).hint(SLOW_REBALANCE_HINT).into(),
             });
         }
 
-        let printed = self.sink.records_count();
-        let message = match self.sink.options.count {
+        let printed = recipient.records_count();
+        let message = match self.options.count {
             Some(count) => format!("timed out after {printed} of {count} records (--timeout)"),
             None if self.source.has_end() => format!(
                 "timed out before the end (--timeout), after {}",
@@ -347,24 +417,17 @@ impl<'r, 'a> Reading<'r, 'a> {
             ),
             None => {
                 // An outage is not idle time.
-                let mut errors =
-                    self.source.open().iter().filter_map(|tp| consumer.fetch_error(tp));
-                let cause = consumer.unreachable().or_else(|| errors.next());
+                let cause = self.source.outage_cause();
                 let cause = cause.map(|error| error.to_string()).or(STATUS.outage(Side::Source));
                 if let Some(cause) = cause {
                     let message = format!("timed out during an outage (--timeout): {cause}");
                     return Err(Failure::failed(Code::Timeout, message).into());
                 }
-                let has_more = |tp: &&TopicPartition| {
-                    consumer
-                        .position(tp)
-                        .is_some_and(|at| Some(at) < consumer.cached_end_offset(tp))
-                };
                 // Throttling counts as a stall. Records that a filter drops do not, and more of
                 // them may be in flight right now.
-                let timeout = self.sink.options.timeout.unwrap_or(Duration::MAX);
+                let timeout = self.options.timeout.unwrap_or(Duration::MAX);
                 let is_stalled = self.last_fetch.elapsed() >= timeout / 2;
-                match consumer.assignment().iter().find(has_more) {
+                match self.source.assignment().iter().find(|tp| self.source.has_more(tp)) {
                     Some(tp) if is_stalled => {
                         format!("{tp} has more records, but fetching them timed out (--timeout)")
                     }

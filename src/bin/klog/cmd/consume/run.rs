@@ -1,18 +1,19 @@
 //! Connects, plans the offsets and starts the loop of the mode.
 
-use klog::client::Consumer;
 use klog::internal::records::offset_expr::OffsetExpr;
-use klog::internal::tools::read::source::{Plan, PlanParams, Source};
+use klog::internal::tools::read::source::{Plan, PlanParams};
 use klog::types::TopicName;
 
 use super::args::ConsumeArgs;
 use super::backlog::Backlog;
 use super::exec::dead_letter::DeadLetters;
+use super::exec::feed::Feed;
 use super::exec::member;
 use super::exec::processor::Processor;
 use super::exec::runner::Runner;
 use super::mode::Mode;
 use super::options::{AUTO_COMMIT, Options};
+use super::reading::Reading;
 use super::sink::Sink;
 use super::tail::TailSearch;
 use super::{last_per_key, poll, processed, selection, share, watcher_process};
@@ -93,15 +94,25 @@ fn consume(
     if options.count == Some(0) || plan.is_empty() && !matches!(mode, Mode::LastPerKey) {
         return if is_incomplete { Err(SilentExit(FAILED).into()) } else { Ok(()) };
     }
-    let sink = Sink::open(&session, &options, mode, plan.total, is_incomplete)?;
-    drive(&session, sink, async |sink, source| {
-        if matches!(mode, Mode::LastPerKey) {
-            return last_per_key::run(sink, source, &plan).await;
-        }
-        let Some(runner) = &runner else { return poll::run(sink, source, plan).await };
-        let processor = Processor::new(runner, dead_letters, options.count, ctx.out);
-        member::run(sink, source, plan, processor).await
-    })
+    let mut reading = Reading::open(&session, &options, mode)?;
+    reading.is_incomplete = is_incomplete;
+    if let Some(runner) = &runner {
+        let mut feed = Feed::open(&options)?;
+        // The processor ends with the loop, so no command is left at the final commit.
+        let result = session.block_on(async {
+            let processor = Processor::new(runner, dead_letters, options.count, ctx.out);
+            member::run(&mut reading, &mut feed, plan, processor).await
+        });
+        return session.block_on(reading.close(&mut feed, result));
+    }
+
+    let mut sink = Sink::open(&reading, plan.total)?;
+    let result = if matches!(mode, Mode::LastPerKey) {
+        session.block_on(last_per_key::run(&mut reading, &mut sink, &plan))
+    } else {
+        session.block_on(poll::run(&mut reading, &mut sink, plan))
+    };
+    session.block_on(reading.close(&mut sink, result))
 }
 
 /// Resolves the flags to the range of each partition.
@@ -150,23 +161,13 @@ fn tail(
         return Ok(());
     }
     let search = TailSearch::new(session, options, topics, count)?;
-    let sink = Sink::open(session, options, &Mode::Tail(count), None, false)?;
-    drive(session, sink, async |sink, source| {
-        let Some(plan) = search.run(sink, source).await? else { return Ok(()) };
-        poll::run(sink, source, plan).await
-    })
-}
-
-/// Runs the loop of a mode with a new source, and closes the sink whatever the result.
-fn drive<'a>(
-    session: &'a Session,
-    mut sink: Sink<'a>,
-    read: impl AsyncFnOnce(&mut Sink<'a>, &mut Source<'a>) -> anyhow::Result<()>,
-) -> anyhow::Result<()> {
-    let mut source = Source::new(session.enter(|| Consumer::new(&session.client)), &session.out);
-    source.consumer.show_control(sink.options.control);
-    let result = session.block_on(read(&mut sink, &mut source));
-    session.block_on(sink.close(source.consumer, result))
+    let mut reading = Reading::open(session, options, &Mode::Tail(count))?;
+    let mut sink = Sink::open(&reading, None)?;
+    let result = session.block_on(async {
+        let Some(plan) = search.run(&mut reading, &mut sink).await? else { return Ok(()) };
+        poll::run(&mut reading, &mut sink, plan).await
+    });
+    session.block_on(reading.close(&mut sink, result))
 }
 
 fn connect(

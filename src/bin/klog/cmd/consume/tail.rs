@@ -16,6 +16,7 @@ use klog::internal::tools::read::source::{Plan, Ranges, Source, SourceEvent};
 use klog::types::{Offset, TopicName, TopicPartition};
 
 use super::options::Options;
+use super::reading::Reading;
 use super::selection::partitions;
 use super::sink::Sink;
 use super::stdout::FlushUntil;
@@ -73,37 +74,38 @@ impl TailSearch {
     /// complete.
     pub async fn run(
         mut self,
+        reading: &mut Reading<'_>,
         sink: &mut Sink<'_>,
-        source: &mut Source<'_>,
     ) -> anyhow::Result<Option<Plan>> {
         loop {
             let ranges = self.search.next_ranges();
             if ranges.is_empty() {
                 break;
             }
-            self.read_windows(sink, source, ranges).await?;
+            self.read_windows(reading, sink, ranges).await?;
         }
         let after = Plan::following(&self.search.ends(), self.metadata);
         let mut newest = self.search.finish();
-        fill_placeholders(sink, source, &mut newest).await?;
-        source.consumer.disable_merge_mode();
+        fill_placeholders(reading, sink, &mut newest).await?;
+        reading.source.limit_fetches(None);
 
+        let mut commits = reading.commits();
         let mut missing_count = 0;
         for (tp, record) in newest {
             if record.is_placeholder() {
                 missing_count += 1;
                 continue;
             }
-            let index = sink.index(&tp);
-            let stop = sink.print_owned(&source.consumer, &tp, index, &record)?;
+            let index = commits.index(&tp);
+            let stop = sink.print_owned(&mut commits, &tp, index, &record)?;
             if stop.is_some() {
                 return Ok(None);
             }
         }
-        sink.flush(&source.consumer, FlushUntil::Written)?;
+        sink.flush(&mut commits, FlushUntil::Written)?;
         if missing_count > 0 {
             let missing = count_of(missing_count, "record");
-            sink.out.warn(format!("the result lacks {missing} that vanished during the search"));
+            reading.out.warn(format!("the result lacks {missing} that vanished during the search"));
         }
         Ok(if sink.options.exit { None } else { Some(after) })
     }
@@ -111,13 +113,13 @@ impl TailSearch {
     /// Reads one window of each partition in `ranges`.
     async fn read_windows(
         &mut self,
+        reading: &mut Reading<'_>,
         sink: &mut Sink<'_>,
-        source: &mut Source<'_>,
         ranges: Ranges,
     ) -> anyhow::Result<()> {
         let mut requested: BTreeSet<_> = ranges.keys().cloned().collect();
-        start_ranges(source, ranges).await?;
-        while let Some(event) = next_event(source, sink).await? {
+        start_ranges(&mut reading.source, ranges).await?;
+        while let Some(event) = next_event(&mut reading.source, sink).await? {
             let (tp, log_end) = match event {
                 SourceEvent::Records { fetched, end } => {
                     match fetched.rewound().and(fetched.end()) {
@@ -131,7 +133,7 @@ impl TailSearch {
                 SourceEvent::Truncated { tp, end } => (tp, end),
                 SourceEvent::Failed { tp, error, was_finished } => {
                     self.search.stop(&tp, was_finished);
-                    sink.fail(&source.consumer, error)?;
+                    reading.fail(error, sink)?;
                     continue;
                 }
                 // The newest records are those that still exist.
@@ -139,7 +141,7 @@ impl TailSearch {
             };
 
             // The log was truncated, so the partition starts again from its new end.
-            source.finish(&tp);
+            reading.source.finish(&tp);
             requested.remove(&tp);
             self.search.restart(&tp, log_end);
         }
@@ -182,8 +184,8 @@ impl TailSearch {
 
 /// Fetches the records of the placeholders. One stays if its record was removed in the meantime.
 async fn fill_placeholders(
+    reading: &mut Reading<'_>,
     sink: &mut Sink<'_>,
-    source: &mut Source<'_>,
     newest: &mut ByTime<OwnedRecord>,
 ) -> anyhow::Result<()> {
     let mut selected: BTreeMap<_, _> =
@@ -196,15 +198,15 @@ async fn fill_placeholders(
         }
     }
 
-    start_ranges(source, ranges).await?;
-    while let Some(event) = next_event(source, sink).await? {
+    start_ranges(&mut reading.source, ranges).await?;
+    while let Some(event) = next_event(&mut reading.source, sink).await? {
         match event {
             SourceEvent::Records { fetched, .. } => {
                 if let Some(records) = selected.get_mut(fetched.tp()) {
                     fill_from(&fetched, records)?;
                 }
             }
-            SourceEvent::Failed { error, .. } => sink.fail(&source.consumer, error)?,
+            SourceEvent::Failed { error, .. } => reading.fail(error, sink)?,
             _ => {}
         }
     }
@@ -240,7 +242,7 @@ fn fill_from(fetched: &Fetched, records: &mut [OwnedRecord]) -> anyhow::Result<(
 
 async fn start_ranges(source: &mut Source<'_>, ranges: Ranges) -> anyhow::Result<()> {
     let fetch_bytes = (FETCH_BYTES / ranges.len().max(1)).max(PARTITION_FETCH_BYTES_MIN);
-    source.consumer.enable_merge_mode(fetch_bytes);
+    source.limit_fetches(Some(fetch_bytes));
     Ok(source.read(ranges).await?)
 }
 

@@ -39,8 +39,7 @@ pub type Ranges = BTreeMap<TopicPartition, Range<Offset>>;
 /// Reads partitions. Give it a [`Plan`], ranges or single partitions, and call [`Self::next`] until
 /// [`Self::is_done`].
 pub struct Source<'a> {
-    /// The consumer, for pauses, commits and its state. Only the source polls it.
-    pub consumer: Consumer,
+    consumer: Consumer,
     reporter: &'a dyn Reporter,
     plan: Plan,
     /// The partitions that are being read.

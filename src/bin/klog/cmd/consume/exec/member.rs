@@ -14,21 +14,22 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
-use klog::client::{Consumer, ConsumerConfig};
+use klog::client::ConsumerConfig;
 use klog::internal::tools::read::source::{POLL_TIMEOUT, Plan, Source, SourceEvent};
 use klog::types::TopicPartition;
 
+use super::feed::Feed;
 use super::jobs::Joined;
 use super::processor::{BACKLOG_BYTES_MAX, Processor};
-use crate::cmd::consume::reading::Reading;
-use crate::cmd::consume::sink::{Interrupted, Sink};
+use crate::cmd::consume::reading::{Interrupted, Reading};
 use crate::output::is_peer_closed;
 
 /// The share of a rebalance's time that commands get. The rest is for the commit and the join.
 const REBALANCE_SHARE: f64 = 0.9;
 
 struct Member<'m, 'a> {
-    reading: Reading<'m, 'a>,
+    reading: &'m mut Reading<'a>,
+    feed: &'m mut Feed<'a>,
     processor: Processor<'m>,
     /// Whether the queues may hold records that existed at the start.
     is_catching_up: bool,
@@ -57,15 +58,17 @@ struct Stop {
 /// Processes records until the plan is done, or until `-c`, `--timeout`, a signal or an error ends
 /// the run. The caller commits the final positions.
 pub async fn run<'a>(
-    sink: &mut Sink<'a>,
-    source: &mut Source<'a>,
+    reading: &mut Reading<'a>,
+    feed: &mut Feed<'a>,
     plan: Plan,
     processor: Processor<'_>,
 ) -> anyhow::Result<()> {
-    source.publish(true);
-    source.consumer.enable_merge_mode(BACKLOG_BYTES_MAX);
+    reading.source.publish(true);
+    reading.source.limit_fetches(Some(BACKLOG_BYTES_MAX));
+    reading.start(plan).await?;
     let mut member = Member {
-        reading: Reading::start(sink, source, plan).await?,
+        reading,
+        feed,
         processor,
         is_catching_up: false,
         paused: BTreeSet::new(),
@@ -105,7 +108,7 @@ impl Member<'_, '_> {
     }
 
     fn config(&self) -> &ConsumerConfig {
-        &self.reading.source.consumer.client().config().consumer
+        &self.reading.source.client().config().consumer
     }
 
     /// Stops the run. The first error is its result, but any other replaces a signal.
@@ -115,7 +118,7 @@ impl Member<'_, '_> {
         match &mut self.stop {
             None => self.stop = Some(Stop { error, deadline }),
             Some(stop) if stop.error.is::<Interrupted>() => stop.error = error,
-            Some(_) => self.reading.sink.out.warn_once(format!("{error:#}")),
+            Some(_) => self.reading.out.warn_once(format!("{error:#}")),
         }
     }
 
@@ -123,7 +126,7 @@ impl Member<'_, '_> {
         if self.stop.is_some() {
             return;
         }
-        if self.reading.sink.shutdown.is_cancelled() {
+        if self.reading.shutdown.is_cancelled() {
             self.stop_on_error(Err(Interrupted.into()));
         } else if is_peer_closed(&io::stdout()) {
             // The commands inherit stdout, so they would all fail.
@@ -146,7 +149,7 @@ impl Member<'_, '_> {
         let config = self.config();
         let allowed = config.poll_interval_max.saturating_sub(config.heartbeat_interval);
         if suspension.since.elapsed() >= allowed {
-            self.reading.source.consumer.expire_session();
+            self.reading.source.expire_session();
         }
         self.kill_overdue();
         children.resume(suspension);
@@ -159,7 +162,7 @@ impl Member<'_, '_> {
             let revocation = self.revocation.as_ref();
             revocation.is_some_and(|it| now >= it.deadline && it.partitions.contains(tp))
         };
-        let has_session = self.reading.source.consumer.has_session();
+        let has_session = self.reading.source.has_session();
         for tp in self.processor.jobs.partitions() {
             let reason = if !has_session {
                 "the group session has expired (session.timeout.ms)"
@@ -179,18 +182,16 @@ impl Member<'_, '_> {
         if self.stop.is_some() {
             return Duration::MAX;
         }
-        let Reading { sink, source, .. } = &mut self.reading;
-        let consumer = &source.consumer;
-        let Sink { printer, shutdown, .. } = &mut **sink;
+        let Reading { source, shutdown, .. } = &*self.reading;
         let may_start = |tp: &TopicPartition| {
             let is_revoked = self.revocation.as_ref().is_some_and(|it| it.partitions.contains(tp));
             !is_revoked
-                && !consumer.is_revocation_pending(tp)
-                && consumer.has_session()
+                && !source.is_revocation_pending(tp)
+                && source.has_session()
                 && !shutdown.is_cancelled()
         };
         let is_at_end = |tp: &TopicPartition| !source.open().contains(tp);
-        match self.processor.start_jobs(printer, &may_start, &is_at_end) {
+        match self.processor.start_jobs(&mut self.feed.printer, &may_start, &is_at_end) {
             Ok(wait) => wait,
             Err(error) => {
                 self.stop_on_error(Err(error));
@@ -199,15 +200,16 @@ impl Member<'_, '_> {
         }
     }
 
-    /// Passes the progress on to the sink, which commits it.
+    /// Passes the progress on to the reading, which commits it.
     fn update_positions(&mut self) {
         for (tp, position) in self.processor.take_positions() {
-            let index = self.reading.sink.index(&tp);
-            self.reading.sink.skip_to(index, position);
-            self.reading.sink.stdout.note_write();
+            let mut commits = self.reading.commits();
+            let index = commits.index(&tp);
+            commits.skip_to(index, position, &self.feed.stdout);
+            self.feed.stdout.note_write();
             self.reading.source.on_processed(&tp, position);
         }
-        self.reading.membership().finished_count = Some(self.processor.finished_count);
+        self.feed.finished_count = self.processor.finished_count;
     }
 
     /// Returns the result if the run is over. Call it only while no job is running.
@@ -223,9 +225,9 @@ impl Member<'_, '_> {
             return Some(Ok(()));
         }
         if is_done {
-            return Some(self.reading.finish().await);
+            return Some(self.reading.finish(self.feed).await);
         }
-        if self.processor.has_work() && self.reading.source.consumer.has_session() {
+        if self.processor.has_work() && self.reading.source.has_session() {
             self.reading.last_record = Instant::now();
         }
         let has_timed_out = self.reading.has_timed_out();
@@ -235,7 +237,7 @@ impl Member<'_, '_> {
         if !has_timed_out {
             return None;
         }
-        Some(self.reading.timed_out())
+        Some(self.reading.timed_out(self.feed))
     }
 
     /// Waits up to `wait` for a job to end or for an event, and handles it.
@@ -250,7 +252,7 @@ impl Member<'_, '_> {
         if self.can_poll && self.revocation.is_none() {
             self.poll(wait).await?;
         } else {
-            self.reading.source.consumer.keep_alive();
+            self.reading.source.keep_alive();
             tokio::select! {
                 Some(joined) = self.processor.jobs.join_next() => self.on_job_end(joined),
                 () = tokio::time::sleep(wait) => {}
@@ -258,7 +260,7 @@ impl Member<'_, '_> {
         }
 
         self.update_positions();
-        self.reading.sink.commit_if_due(&self.reading.source.consumer)?;
+        self.reading.commits().commit_if_due(&mut self.feed.stdout)?;
         if self.stop.is_some() {
             return Ok(());
         }
@@ -269,12 +271,12 @@ impl Member<'_, '_> {
     fn pause_full_partitions(&mut self) {
         let full = self.processor.full_partitions(&self.reading.membership().owned);
         for tp in full.difference(&self.paused) {
-            self.reading.source.consumer.pause(tp);
+            self.reading.source.set_paused(tp, true);
         }
         for tp in self.paused.difference(&full) {
             // A partition stays paused at the end of its range.
             if self.reading.source.open().contains(tp) {
-                self.reading.source.consumer.resume(tp);
+                self.reading.source.set_paused(tp, false);
             }
         }
         self.paused = full;
@@ -293,7 +295,8 @@ impl Member<'_, '_> {
         match polled? {
             Some(event) => self.on_event(event).await?,
             None if self.stop.is_none() => {
-                self.reading.commit_idle_positions(&self.processor.unfinished());
+                self.reading
+                    .commit_idle_positions(&self.processor.unfinished(), &mut self.feed.stdout);
             }
             None => {}
         }
@@ -303,7 +306,7 @@ impl Member<'_, '_> {
     async fn on_event(&mut self, event: SourceEvent) -> anyhow::Result<()> {
         match &event {
             SourceEvent::Records { fetched, .. } if !self.reading.owns(fetched.tp()) => {
-                self.reading.source.consumer.pause(fetched.tp());
+                self.reading.source.set_paused(fetched.tp(), true);
                 return Ok(());
             }
             SourceEvent::Records { fetched, .. } => {
@@ -318,7 +321,7 @@ impl Member<'_, '_> {
             SourceEvent::Assigned(all) => self.discard(all, "its partition was assigned again"),
             SourceEvent::Revoked(partitions) => {
                 for tp in partitions.iter().filter(|tp| self.processor.jobs.is_running(tp)) {
-                    self.reading.sink.out.debug(format!("waiting for {tp} before the rebalance"));
+                    self.reading.out.debug(format!("waiting for {tp} before the rebalance"));
                 }
                 // The group's timer may have started one heartbeat before this member heard of it.
                 let config = self.config();
@@ -334,20 +337,19 @@ impl Member<'_, '_> {
             | SourceEvent::Failed { .. }
             | SourceEvent::Added(_) => {}
         }
-        self.reading.on_event(event).await
+        self.reading.on_event(event, self.feed).await
     }
 
     /// Commits, and drops revoked partitions whose commands have ended.
     async fn give_up(&mut self, partitions: BTreeSet<TopicPartition>) -> anyhow::Result<()> {
-        let consumer = &self.reading.source.consumer;
-        let Sink { membership: Some(membership), stdout, .. } = &mut *self.reading.sink else {
+        let Reading { membership: Some(membership), source, .. } = &mut *self.reading else {
             return Ok(());
         };
-        let positions = membership.positions(consumer, stdout)?;
+        let positions = membership.positions(source, &mut self.feed.stdout)?;
         // The commands of other partitions must be killed if the session expires meanwhile.
         let committed = tokio::select! {
-            result = membership.committer.commit_and_wait(consumer, positions) => Some(result),
-            () = session_end(consumer) => None,
+            result = membership.committer.commit_and_wait(source, positions) => Some(result),
+            () = session_end(source) => None,
         };
         self.discard(&partitions, "its partition was revoked");
         self.reading.release(&partitions);
@@ -371,15 +373,15 @@ impl Member<'_, '_> {
             self.reading.forget(tp, false);
             let was_paused = self.paused.remove(tp);
             if was_paused {
-                self.reading.source.consumer.resume(tp);
+                self.reading.source.set_paused(tp, false);
             }
         }
     }
 }
 
-async fn session_end(consumer: &Consumer) {
-    while consumer.has_session() {
-        consumer.keep_alive();
+async fn session_end(source: &Source<'_>) {
+    while source.has_session() {
+        source.keep_alive();
         tokio::time::sleep(POLL_TIMEOUT).await;
     }
 }
