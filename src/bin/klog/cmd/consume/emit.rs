@@ -75,6 +75,8 @@ impl Poller<'_, '_> {
 
         let active_count = if source.has_end() { source.open().len() } else { behind.len() };
         let times = sink.batch_filter();
+        // `fill` decodes only a part of each partition's fetches, to bound memory. A round that has
+        // used up such a part is starved, and can continue without another poll.
         'rounds: loop {
             merge.fill(active_count, times, &mut |fetched, record| {
                 sink.printer.matches(fetched, record)

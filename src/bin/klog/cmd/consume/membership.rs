@@ -59,6 +59,8 @@ impl Membership {
         source: &Source<'_>,
         stdout: &mut TrackedStdout,
     ) -> io::Result<BTreeMap<TopicPartition, Offset>> {
+        // A partition without a fetch yet commits its start, or the next member would reset to a
+        // later log end. A fetch sets the start first, so this never skips its records.
         for tp in &self.owned {
             if let Some(at) = source.fetch_position(tp) {
                 self.offsets.set_start(tp, at);

@@ -91,7 +91,9 @@ pub async fn wait_for_reader(
     let mut last_unsignalled = Instant::now();
     let mut watcher = None;
     let status = loop {
-        // The status comes second, so that it includes every stage that has ended.
+        // Race: the status comes second, so that it includes every stage that has ended. Otherwise
+        // it could show no failure, the last stage could then fail, and `Ended` would end the loop
+        // with the stale status.
         let activity = pipeline.activity();
         let status = pipeline.status();
         if activity == Activity::Running {

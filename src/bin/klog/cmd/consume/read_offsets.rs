@@ -55,12 +55,24 @@ impl ReadOffsets {
     }
 
     /// Advances past the records that were read.
+    ///
+    /// It takes two passes, because only the last read may be undone alone, and the reader can read
+    /// several times between two calls:
+    ///
+    /// 1. The reader takes offset 0, which ends at byte 10, and the pipe is seen empty.
+    /// 2. It takes offset 1, which ends at byte 20, and exits.
+    /// 3. This call gets `before_last_read: 10` and `all: 20`.
+    ///
+    /// One pass would log a single change from 0 to 2, and [`ReadOffsets::undo_last_read`] would
+    /// repeat offset 0. Two passes log 0 to 1 at byte 10, and 1 to 2 at byte 20.
     pub fn advance(&mut self, read: ReadLen) {
         for end in [read.before_last_read, read.all] {
             while let Some(Boundary { tp, next, .. }) =
                 self.boundaries.pop_front_if(|it| it.end <= end)
             {
                 let previous = self.offsets.insert(tp, next).filter(|previous| *previous != next);
+                // A pass is undone as a whole, so only a partition's first change in it is logged.
+                // The log then does not grow with the number of records.
                 let mut logged = self.undo_log.iter().rev().take_while(|entry| entry.end == end);
                 if let Some(previous) = previous
                     && !logged.any(|entry| entry.tp == tp)
@@ -68,6 +80,8 @@ impl ReadOffsets {
                     self.undo_log.push_back(Boundary { end, tp, next: previous });
                 }
             }
+            // The reader has come back for more after these changes. Only `undo_all` can still undo
+            // them, and it needs just the lowest offset.
             while let Some(entry) = self.undo_log.pop_front_if(|it| it.end <= read.before_last_read)
             {
                 keep_lowest(&mut self.first_offsets, entry.tp, entry.next);

@@ -155,6 +155,8 @@ impl<'a> Sink<'a> {
         self.search.make_way_for(self.stdout.buffer());
         loop {
             let progress = self.stdout.flush(until, POLL_TIMEOUT)?;
+            // A slow reader keeps its partitions. One that reads nothing must lose them after
+            // `max.poll.interval.ms`, so that another member can take over.
             if progress != FlushProgress::Stalled {
                 commits.source.keep_alive();
             }

@@ -84,6 +84,9 @@ pub async fn run<'a>(
 impl Member<'_, '_> {
     async fn run(&mut self) -> anyhow::Result<()> {
         loop {
+            // The order matters. Ended jobs come first, so that none is killed as overdue. A stop
+            // is noticed before a job can start. The positions are passed on before the outcome,
+            // because the final commit sees only those.
             while let Some(joined) = self.processor.jobs.try_join_next() {
                 self.on_job_end(joined);
             }
@@ -135,6 +138,8 @@ impl Member<'_, '_> {
     }
 
     fn on_job_end(&mut self, joined: Joined) {
+        // Race: the loop finds no signal and waits, a signal arrives, and a command fails before
+        // the next turn. Without this check, that failure could lead to a dead letter.
         self.check_stop();
         let result = self.processor.finish(joined, self.stop.is_some());
         self.stop_on_error(result);
