@@ -221,6 +221,7 @@ const BINARY_MAY_IMPORT: &[&str] = &[
 ];
 /// The modules of the binary. Each may import only those before it.
 const BINARY_ORDER: &[&str] = &[
+    "containers",
     "error",
     "args",
     "output",
@@ -228,7 +229,6 @@ const BINARY_ORDER: &[&str] = &[
     "process",
     "session",
     "command",
-    "containers",
     "cmd",
     "cli",
     "main",

@@ -2,4 +2,7 @@
 //! and the Docker Compose project that defines several.
 
 pub mod compose;
+mod error;
 pub mod image;
+
+pub use error::ContainerError;

@@ -4,6 +4,7 @@ mod client;
 pub mod cluster;
 mod code;
 mod connection;
+mod containers;
 pub mod hints;
 mod pipeline;
 mod registry;
@@ -22,6 +23,7 @@ use klog::internal::tools::read::pipeline::PipelineError;
 pub use self::client::{from_client, from_config_request};
 pub use self::code::Code;
 use self::hints::Hint;
+use crate::containers::ContainerError;
 
 /// The exit status after any failure other than a usage error.
 pub const FAILED: u8 = 1;
@@ -116,6 +118,9 @@ pub fn classify(error: &anyhow::Error) -> Failure {
         if let Some(error) = cause.downcast_ref::<ClusterError>() {
             return Failure { message, ..cluster::failure(error) };
         }
+        if let Some(error) = cause.downcast_ref::<ContainerError>() {
+            return Failure { message, ..error.clone().into() };
+        }
         if let Some(error) = cause.downcast_ref() {
             return registry::failure(error, message);
         }
@@ -165,6 +170,16 @@ mod tests {
         assert_eq!(failure.message, "reading the command line: no such flag");
         assert_eq!(failure.status, USAGE);
         assert_eq!(failure.hint, Some("try --help".into()));
+    }
+
+    #[test]
+    fn container_error_is_a_usage_error_with_its_hint() {
+        let hint = Some("remove it".to_owned());
+        let failure = classify(&ContainerError { message: "no effect".to_owned(), hint }.into());
+        assert_eq!(failure.code, Code::Usage);
+        assert_eq!(failure.message, "no effect");
+        assert_eq!(failure.status, USAGE);
+        assert_eq!(failure.hint, Some("remove it".into()));
     }
 
     #[test]

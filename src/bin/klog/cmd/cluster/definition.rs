@@ -9,6 +9,7 @@ use klog::internal::cluster::{
 };
 use klog::internal::config;
 
+use super::compose::check_owner;
 use super::{NamedClusterArgs, select_home};
 use crate::args::items;
 use crate::containers::compose::{self, Project, Summary};
@@ -88,7 +89,7 @@ impl DefinitionArgs {
                 first,
                 overrides,
                 &compose::Flags { port, changes: &changes, saved_expose },
-                out,
+                &|warning| out.warn(warning),
             )?;
             let by_flag = self.broker_configs(BTreeMap::new())?;
             for node in description.nodes.iter_mut().flatten() {
@@ -179,7 +180,7 @@ impl DefinedClusterArgs {
         };
         let project = Project::read(first, overrides)?;
         let home = select_home(Some(self.named.name()?.unwrap_or(&project.name)), ctx.out)?;
-        compose::check_owner(&home, &project.directory)?;
+        check_owner(&home, &project.directory)?;
         Ok(home)
     }
 }

@@ -2,6 +2,7 @@
 
 mod add;
 mod balance;
+mod compose;
 mod corrupt;
 mod decommission;
 mod definition;

@@ -15,6 +15,7 @@ use klog::internal::tools::admin::topic_config::lower_defaults;
 use serde::Serialize;
 use serde_json::json;
 
+use super::compose::{self, ServiceRow};
 use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
 use super::run::{exit_status_suffix, log_tail_suffix};
 use super::services::ConnectionDetails;
@@ -24,7 +25,7 @@ use super::{
 };
 use crate::cmd::apply::topics;
 use crate::command::{Names, Scope, Subcommand};
-use crate::containers::compose::{self, ServiceRow, Summary};
+use crate::containers::compose::Summary;
 use crate::context::Context;
 use crate::error::{Failure, SilentExit};
 use crate::output::report::{format_nodes, list_of};
@@ -176,7 +177,7 @@ fn run(args: UpArgs, ctx: &Context) -> anyhow::Result<()> {
     let plan = plan(&args, description, summary.as_ref(), out)?;
     match &summary {
         Some(summary) if args.dry_run => return Ok(print_plan(&plan, summary, out)?),
-        Some(summary) => summary.check_ports(&plan.home)?,
+        Some(summary) => compose::check_ports(summary, &plan.home)?,
         None if args.dry_run => {
             return Err(Failure::usage(
                 "--dry-run needs a Docker Compose file: add -f docker-compose.yml",
@@ -455,7 +456,7 @@ fn validate_unset(keys: &[String], home: &Home) -> Result<Vec<String>, Failure> 
 
 fn print_plan(plan: &Plan, summary: &Summary, out: Output) -> io::Result<()> {
     if !out.json {
-        return summary.print(out);
+        return compose::print_services(summary, out);
     }
     let node = |node: &cluster::DescribedNode| {
         let mut configs = plan.settings.clone();
@@ -465,7 +466,7 @@ fn print_plan(plan: &Plan, summary: &Summary, out: Output) -> io::Result<()> {
     let nodes: Vec<_> = plan.nodes.iter().flatten().map(node).collect();
     let planned = PlannedCluster {
         name: plan.home.name(),
-        compose: summary.service_rows(),
+        compose: compose::service_rows(summary),
         nodes,
         topics: &plan.topics,
     };
@@ -483,7 +484,7 @@ fn print_started(
     if !out.json
         && let Some(summary) = summary
     {
-        summary.print(out)?;
+        compose::print_services(summary, out)?;
     }
 
     describe_outcome(up, elapsed, out);
@@ -514,7 +515,7 @@ fn print_started(
             name: &state.name,
             brokers: state.application_brokers(),
             started,
-            compose: summary.map(Summary::service_rows),
+            compose: summary.map(compose::service_rows),
             details: ConnectionDetails::of(home, state),
         };
         out.print_json(&json!(cluster))?;
@@ -639,7 +640,7 @@ async fn run_in_foreground(
                     // because the nodes must still be stopped.
                     let _ = status::draw(home, &state, out).await;
                     if let Some(summary) = summary {
-                        let _ = summary.print(out);
+                        let _ = compose::print_services(summary, out);
                     }
                     for line in &recent {
                         out.info(line);

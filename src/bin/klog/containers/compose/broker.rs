@@ -11,8 +11,8 @@ use super::role::arguments_of;
 use super::script::{Script, UNKNOWN};
 use super::service::Service;
 use super::setup::{Arguments, Setup};
+use crate::containers::ContainerError;
 use crate::containers::image::container::Container;
-use crate::error::Failure;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const PLAIN_USERS: &str = "plain.sasl.jaas.config";
@@ -42,7 +42,7 @@ impl Broker {
         service: &Service,
         script: &Script,
         setup: &mut Setup,
-    ) -> Result<Option<Broker>, Failure> {
+    ) -> Result<Option<Broker>, ContainerError> {
         let mut container = read_container(service, script, setup)?;
         let settings = &mut container.settings;
         if items_of(settings, "process.roles").eq(["controller"]) {
@@ -57,10 +57,9 @@ impl Broker {
                 .or_insert_with(|| CONFLUENT_LOCAL_PROTOCOLS.to_owned());
         }
         let listeners = client_listeners(service, settings)
-            .map_err(|reason| service.blame(Failure::usage(reason)))?;
+            .map_err(|reason| service.blame(ContainerError::new(reason)))?;
         let names: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
-        let (settings, ignored) =
-            container.finish(&names).map_err(|failure| service.blame(failure))?;
+        let (settings, ignored) = container.finish(&names).map_err(|error| service.blame(error))?;
         check_authorizer(service, &settings)?;
 
         add_scram_users(&settings, setup);
@@ -106,7 +105,11 @@ impl Broker {
     }
 
     /// Returns the TLS and SASL configs in effect on a listener, with the host's paths.
-    pub fn security_of(&self, listener: &Listener, setup: &mut Setup) -> Result<Settings, Failure> {
+    pub fn security_of(
+        &self,
+        listener: &Listener,
+        setup: &mut Setup,
+    ) -> Result<Settings, ContainerError> {
         let prefix = format!("listener.name.{}.", listener.name.to_ascii_lowercase());
         let mut configs = self.settings.clone();
         configs.extend(self.settings.iter().filter_map(|(name, value)| {
@@ -119,7 +122,7 @@ impl Broker {
                 || has_sasl && [MECHANISMS, PLAIN_USERS].contains(&name.as_str())
         });
 
-        let fail = |reason: String| self.service.blame(Failure::usage(reason));
+        let fail = |reason: String| self.service.blame(ContainerError::new(reason));
         for (name, path) in configs
             .iter_mut()
             .filter(|(name, path)| name.ends_with(".location") && !path.is_empty())
@@ -157,7 +160,7 @@ fn read_container(
     service: &Service,
     script: &Script,
     setup: &mut Setup,
-) -> Result<Container, Failure> {
+) -> Result<Container, ContainerError> {
     let arguments = arguments_of(script, "kafka-server-start")
         .unwrap_or_default()
         .iter()
@@ -169,11 +172,11 @@ fn read_container(
     let file = file.filter(|path| service.mounts.covers(path));
     let variables = variables(service, script, setup);
     Container::read(&variables, &service.mounts, file.as_deref(), &arguments.all("override"))
-        .map_err(|failure| service.blame(failure))
+        .map_err(|error| service.blame(error))
 }
 
 /// Fails if the broker has an authorizer other than Kafka's own.
-fn check_authorizer(service: &Service, settings: &Settings) -> Result<(), Failure> {
+fn check_authorizer(service: &Service, settings: &Settings) -> Result<(), ContainerError> {
     let Some(class) = settings.get(AUTHORIZER) else { return Ok(()) };
     let names = ["StandardAuthorizer", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"];
     let is_builtin = names.contains(&class.as_str())
@@ -181,7 +184,7 @@ fn check_authorizer(service: &Service, settings: &Settings) -> Result<(), Failur
     if class.is_empty() || is_builtin {
         return Ok(());
     }
-    Err(service.blame(Failure::usage(format!(
+    Err(service.blame(ContainerError::new(format!(
         "klog cannot load {class} ({AUTHORIZER}); it has only Kafka's authorizer"
     ))))
 }

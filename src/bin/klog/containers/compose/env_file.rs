@@ -6,7 +6,7 @@ use klog::internal::config::Settings;
 
 use super::location::{error_at, location};
 use super::variables::Variables;
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 const SYNTAX: &str = "expected NAME=VALUE";
 
@@ -38,7 +38,7 @@ impl<'a> EnvFiles<'a> {
         EnvFiles { variables, environment, values: Settings::new(), locations: Settings::new() }
     }
 
-    pub fn read(&mut self, path: &Path, format: Format) -> Result<(), Failure> {
+    pub fn read(&mut self, path: &Path, format: Format) -> Result<(), ContainerError> {
         // Compose requires UTF-8 only in the raw format.
         let text = match format {
             Format::Dotenv => self.variables.read_lossy(path)?,
@@ -90,7 +90,7 @@ impl<'a> EnvFiles<'a> {
 
 /// Returns the variables of the process, and as defaults those of the files in `COMPOSE_ENV_FILES`
 /// or else of `directory/.env`.
-pub fn project_variables(directory: &Path) -> Result<Variables, Failure> {
+pub fn project_variables(directory: &Path) -> Result<Variables, ContainerError> {
     let process = Variables::of_process();
     // These paths are relative to the working directory, not to the project.
     let listed = process.get("COMPOSE_ENV_FILES").unwrap_or_default().split(',');
@@ -102,19 +102,19 @@ pub fn project_variables(directory: &Path) -> Result<Variables, Failure> {
     match disable.as_deref() {
         Some("1" | "t" | "true") => Ok(process),
         Some("0" | "f" | "false") | None => with_dot_env(&process, directory),
-        Some(_) => Err(Failure::usage("COMPOSE_DISABLE_ENV_FILE must be true or false")),
+        Some(_) => Err(ContainerError::new("COMPOSE_DISABLE_ENV_FILE must be true or false")),
     }
 }
 
 /// Adds the variables of `directory/.env` that are not set yet.
-pub fn with_dot_env(variables: &Variables, directory: &Path) -> Result<Variables, Failure> {
+pub fn with_dot_env(variables: &Variables, directory: &Path) -> Result<Variables, ContainerError> {
     let path = directory.join(".env");
     // Python projects often have a directory of this name.
     if path.is_file() { with_files(variables, &[path]) } else { Ok(variables.clone()) }
 }
 
 /// Adds the variables of these files that are not set yet.
-pub fn with_files(variables: &Variables, paths: &[PathBuf]) -> Result<Variables, Failure> {
+pub fn with_files(variables: &Variables, paths: &[PathBuf]) -> Result<Variables, ContainerError> {
     let no_environment = Settings::new();
     let mut files = EnvFiles::new(variables, &no_environment);
     for path in paths {

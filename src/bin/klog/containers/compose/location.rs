@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 pub fn location(path: &Path, line: usize) -> String {
     format!("{}, line {line}", path.display())
 }
 
-pub fn error_at(location: &str, reason: &str) -> Failure {
-    Failure::usage(format!("{location}: {reason}"))
+pub fn error_at(location: &str, reason: &str) -> ContainerError {
+    ContainerError::new(format!("{location}: {reason}"))
 }

@@ -31,8 +31,7 @@ use std::path::{Path, PathBuf};
 use klog::cluster::{self, Environment};
 use klog::internal::cluster::{ComposeProject, Description, OptionChange};
 
-use crate::error::Failure;
-use crate::output::Output;
+use crate::containers::ContainerError;
 use broker::Broker;
 use location::{error_at, location};
 pub use project::{Project, is_compose_file};
@@ -41,20 +40,20 @@ use role::Role;
 use script::Script;
 use service::Service;
 use setup::{Contribution, Setup};
-pub use summary::{ServiceRow, Summary, check_owner};
+pub use summary::Summary;
 pub use translation::Flags;
 use translation::{Active, Translation};
 
 /// How many topics a row of the table names.
 const NAMES_SHOWN_MAX: usize = 8;
 
-/// Reads the project of `first` and the files that override it, and prints its warnings.
+/// Reads the project of `first` and the files that override it. Passes each warning to `warn`.
 pub fn load(
     first: &Path,
     overrides: &[PathBuf],
     flags: &Flags<'_>,
-    out: Output,
-) -> Result<(Description, Environment, Summary), Failure> {
+    warn: &dyn Fn(&str),
+) -> Result<(Description, Environment, Summary), ContainerError> {
     let project = Project::read(first, overrides)?;
     let services = project.services()?;
 
@@ -88,7 +87,7 @@ pub fn load(
         return Err(error);
     }
     if saved.is_secured && flags.changes.iter().any(changes_security) {
-        return Err(Failure::usage(format!(
+        return Err(ContainerError::new(format!(
             "{} defines its own security, which --tls, --sasl and --without sasl cannot change",
             first.display()
         )));
@@ -96,7 +95,7 @@ pub fn load(
 
     limit_replication_factors(&mut setup, brokers.len());
     for warning in &setup.warnings {
-        out.warn(warning);
+        warn(warning);
     }
 
     description.name = Some(project.name);
@@ -114,7 +113,8 @@ pub fn load(
     );
     changes.extend(services_changes);
     changes.push(OptionChange::Compose(Some(saved)));
-    let environment = Environment::of_compose_file(first, changes, &setup.users)?;
+    let environment = Environment::of_compose_file(first, changes, &setup.users)
+        .map_err(|error| ContainerError::new(error.to_string()))?;
     Ok((description, environment, summary))
 }
 
@@ -174,7 +174,7 @@ impl Translation<'_> {
 
     /// Collects the topics, users and configs that the services set up, and adds a row for each
     /// init container.
-    fn read_scripts(&mut self, active: &[Active]) -> Result<(), Failure> {
+    fn read_scripts(&mut self, active: &[Active]) -> Result<(), ContainerError> {
         for each in active.iter().filter(|each| each.role == Role::Broker) {
             self.require(each.service)?;
             self.setup.add_variables(each.service);
@@ -202,7 +202,7 @@ impl Translation<'_> {
     fn read_brokers<'s>(
         &mut self,
         active: &[Active<'s>],
-    ) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), Failure> {
+    ) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), ContainerError> {
         let mut brokers = Vec::new();
         let mut registries = Vec::new();
         let mut ignored = BTreeSet::<String>::new();
@@ -297,7 +297,7 @@ impl Translation<'_> {
 }
 
 /// Returns the error for a Redpanda broker that has no seeds although `founder` has none either.
-fn second_founder(service: &Service, founder: &Service) -> Failure {
+fn second_founder(service: &Service, founder: &Service) -> ContainerError {
     let reason =
         format!("it has no --seeds, so it forms another cluster than service '{}'", founder.name);
     service.error_at(&service.command_location, &reason).hint(nodes::SEVERAL_CLUSTERS)
@@ -323,15 +323,15 @@ fn describe_init(
     Some(("replaced", format!("klog creates {}{skipped}", created.join(" and "))))
 }
 
-fn no_broker(location: &str, services: &[Service], active: &[Active]) -> Failure {
-    let failure = error_at(location, "no service runs a Kafka broker");
+fn no_broker(location: &str, services: &[Service], active: &[Active]) -> ContainerError {
+    let error = error_at(location, "no service runs a Kafka broker");
     let is_broker =
         |service: &Service| role::role_of(service, &role::script_of(service)) == Role::Broker;
     for service in services {
         if let Some(reason) = &service.inactive
             && is_broker(service)
         {
-            return failure.hint(format!("service '{}' is skipped: {reason}", service.name));
+            return error.hint(format!("service '{}' is skipped: {reason}", service.name));
         }
     }
 
@@ -341,7 +341,7 @@ fn no_broker(location: &str, services: &[Service], active: &[Active]) -> Failure
         .filter(|each| each.service.image.contains('$'))
         .find_map(|each| each.service.error.clone());
     hidden.unwrap_or_else(|| {
-        failure.hint(
+        error.hint(
             "klog knows the broker images of Apache, Confluent, Bitnami, wurstmeister and Redpanda",
         )
     })

@@ -12,7 +12,7 @@ use super::role::is_redpanda;
 use super::service::{PublishedPort, Service};
 use super::summary::Replacement;
 use super::translation::{Translation, planned_address};
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 pub const SEVERAL_CLUSTERS: &str =
     "klog starts one cluster; give the brokers of the others a profile, so that they are skipped";
@@ -24,7 +24,7 @@ impl Translation<'_> {
         &mut self,
         brokers: &[Broker],
         project: &mut ComposeProject,
-    ) -> Result<Description, Failure> {
+    ) -> Result<Description, ContainerError> {
         let ids = node_ids(brokers)?;
         // Clients get the addresses of the listeners with the same name, so all nodes serve those
         // of the best published broker.
@@ -43,7 +43,7 @@ impl Translation<'_> {
                 "klog publishes at most {} listeners of a broker",
                 PublishedListener::PER_NODE_MAX
             );
-            return Err(brokers[0].service.blame(Failure::usage(reason)));
+            return Err(brokers[0].service.blame(ContainerError::new(reason)));
         }
 
         let mut nodes = Vec::new();
@@ -74,7 +74,7 @@ impl Translation<'_> {
         served: &[&Listener],
         on_loopback_count: usize,
         project: &mut ComposeProject,
-    ) -> Result<DescribedNode, Failure> {
+    ) -> Result<DescribedNode, ContainerError> {
         let broker = &brokers[index];
         let mut node =
             DescribedNode { id, port: Some(PortChoice::Auto), settings: broker.node_configs() };
@@ -142,11 +142,11 @@ impl Translation<'_> {
         index: usize,
         listener: &Listener,
         position: usize,
-    ) -> Result<u16, Failure> {
+    ) -> Result<u16, ContainerError> {
         let Some(choice) = self.flags.port else {
             return self.reserve(listener.port.as_ref(), service);
         };
-        let port = choice.of(index).map_err(Failure::usage)?;
+        let port = choice.of(index).map_err(ContainerError::new)?;
         Ok(if position == 0 { port.unwrap_or(0) } else { 0 })
     }
 
@@ -262,7 +262,7 @@ fn for_containers<'a>(brokers: &'a [Broker], on_loopback: &[&'a Listener]) -> Ve
 }
 
 /// A broker without an id gets the lowest free one.
-fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, Failure> {
+fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, ContainerError> {
     let first = i32::from(!brokers.iter().any(|broker| is_redpanda(&broker.service)));
     let mut free = (first..)
         .map_while(BrokerId::new)
@@ -287,7 +287,7 @@ fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, Failure> {
         } else {
             continue;
         };
-        return Err(broker.service.blame(Failure::usage(reason).hint(SEVERAL_CLUSTERS)));
+        return Err(broker.service.blame(ContainerError::new(reason).hint(SEVERAL_CLUSTERS)));
     }
 
     let mut ids = Vec::new();
@@ -301,7 +301,7 @@ fn node_ids(brokers: &[Broker]) -> Result<Vec<BrokerId>, Failure> {
 }
 
 /// Returns the broker's listener that serves the same clients as `model`.
-fn counterpart<'a>(broker: &'a Broker, model: &Listener) -> Result<&'a Listener, Failure> {
+fn counterpart<'a>(broker: &'a Broker, model: &Listener) -> Result<&'a Listener, ContainerError> {
     let used = used_by_host(&broker.listeners);
     let by_name = broker
         .listeners
@@ -316,7 +316,7 @@ fn counterpart<'a>(broker: &'a Broker, model: &Listener) -> Result<&'a Listener,
                 "its listeners have no {} listener {} like the other brokers",
                 model.protocol, model.name
             );
-            broker.service.blame(Failure::usage(reason))
+            broker.service.blame(ContainerError::new(reason))
         })
 }
 

@@ -11,7 +11,7 @@ use super::location::error_at;
 use super::service::Service;
 use super::variables::{Variables, read_start};
 use super::yaml::{self, ComposeFile, Merge, Node, Value};
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// How deep `include` and `extends` may nest. The limit also ends a cycle.
 const NESTING_MAX: usize = 16;
@@ -54,10 +54,10 @@ pub fn is_compose_file(path: &Path) -> bool {
 
 impl Project {
     /// Reads `first` and the files that override it.
-    pub fn read(first: &Path, overrides: &[PathBuf]) -> Result<Project, Failure> {
+    pub fn read(first: &Path, overrides: &[PathBuf]) -> Result<Project, ContainerError> {
         let base = first.parent().unwrap_or(Path::new(""));
         let unreadable =
-            |error| Failure::usage(format!("cannot read {}: {error}", first.display()));
+            |error| ContainerError::new(format!("cannot read {}: {error}", first.display()));
         let directory = Path::new(".").join(base).canonicalize().map_err(unreadable)?;
         let paths: Vec<&Path> =
             std::iter::once(first).chain(overrides.iter().map(PathBuf::as_path)).collect();
@@ -79,7 +79,7 @@ impl Project {
         directory: &Path,
         variables: &Rc<Variables>,
         depth: usize,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ContainerError> {
         for document in yaml::read(path, directory, variables)? {
             for include in document.get("include").into_iter().flat_map(Node::items) {
                 if depth == NESTING_MAX {
@@ -117,7 +117,7 @@ impl Project {
     }
 
     /// Returns the services in the order of their first definitions.
-    pub fn services(&self) -> Result<Vec<Service>, Failure> {
+    pub fn services(&self) -> Result<Vec<Service>, ContainerError> {
         let mut all: Vec<(&str, Vec<Node>)> = Vec::new();
         for document in &self.documents {
             for (name, definition) in services_in(document) {
@@ -150,7 +150,7 @@ impl Project {
             services.push(Service::read(name, layers, &self.documents, &self.variables, &profiles));
         }
         // A service that exceeds the limit leaves all later ones unread.
-        self.variables.spend(0).map_err(Failure::usage)?;
+        self.variables.spend(0).map_err(ContainerError::new)?;
         Ok(services)
     }
 
@@ -165,7 +165,7 @@ impl Project {
 }
 
 /// Reads the files for the name alone, because any other value may refer to it.
-fn project_name(paths: &[&Path], base: &Path, directory: &Path) -> Result<String, Failure> {
+fn project_name(paths: &[&Path], base: &Path, directory: &Path) -> Result<String, ContainerError> {
     let variables = Rc::new(env_file::project_variables(base)?);
     let mut in_files = String::new();
     for path in paths {
@@ -188,7 +188,7 @@ fn project_name(paths: &[&Path], base: &Path, directory: &Path) -> Result<String
 }
 
 /// Reads one path or a list of them.
-fn paths_in(node: &Node, directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn paths_in(node: &Node, directory: &Path) -> Result<Vec<PathBuf>, ContainerError> {
     node.items().iter().map(|path| Ok(directory.join(required_text(path)?))).collect()
 }
 
@@ -211,7 +211,7 @@ fn add_layers(
     definition: &Node,
     document: &Node,
     depth: usize,
-) -> Result<(), Failure> {
+) -> Result<(), ContainerError> {
     if matches!(definition.value, Value::Text(_) | Value::List(_)) {
         return Err(error_at(
             &definition.location(),
@@ -247,7 +247,7 @@ fn add_layers(
     Ok(())
 }
 
-fn required_text(node: &Node) -> Result<String, Failure> {
+fn required_text(node: &Node) -> Result<String, ContainerError> {
     let Value::Text(text) = &node.value else {
         return Err(error_at(&node.location(), "expected a string"));
     };

@@ -11,7 +11,7 @@ use super::script::Script;
 use super::service::{PublishedPort, Service};
 use super::setup::{Arguments, Setup};
 use super::yaml;
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// Redpanda's properties and their variables, without `KAFKA_`.
 const EQUIVALENTS: [(&str, &str); 12] = [
@@ -84,7 +84,11 @@ pub struct BuiltinRegistry {
     pub security: Option<String>,
 }
 
-pub fn read(service: &Service, script: &Script, setup: &mut Setup) -> Result<Redpanda, Failure> {
+pub fn read(
+    service: &Service,
+    script: &Script,
+    setup: &mut Setup,
+) -> Result<Redpanda, ContainerError> {
     let arguments = Arguments::parse(&redpanda_arguments(script).unwrap_or_default());
     let properties = properties(service, &arguments, setup)?;
 
@@ -199,7 +203,7 @@ fn protocols(
     service: &Service,
     properties: &Settings,
     bound: &[(String, String)],
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, ContainerError> {
     let get = |key: &str| properties.get(key).map(String::as_str);
     let mut protocols = Vec::new();
     for (index, (name, _)) in bound.iter().enumerate() {
@@ -239,7 +243,7 @@ fn enabled(properties: &Settings, names: &[&str]) -> Option<String> {
         .map(|(key, _)| key.clone())
 }
 
-fn unsupported(service: &Service, setting: &str) -> Failure {
+fn unsupported(service: &Service, setting: &str) -> ContainerError {
     service.error_at(
         &service.command_location,
         &format!("klog cannot apply Redpanda's security setting {setting}"),
@@ -252,7 +256,7 @@ fn properties(
     service: &Service,
     arguments: &Arguments<'_>,
     setup: &Setup,
-) -> Result<Settings, Failure> {
+) -> Result<Settings, ContainerError> {
     let mut entries = Vec::new();
     for path in CONFIG_FILES.into_iter().chain(arguments.last("config")) {
         if !service.mounts.may_exist(Path::new(path)) {

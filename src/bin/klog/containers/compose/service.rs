@@ -10,8 +10,8 @@ use super::env_file::{EnvFiles, Format};
 use super::location::error_at;
 use super::variables::Variables;
 use super::yaml::{Merge, Node, Value};
+use crate::containers::ContainerError;
 use crate::containers::image::mounts::{Mount, Mounts};
-use crate::error::Failure;
 
 /// A service. Reading one never fails, because a mistake in a service that klog skips does not
 /// matter.
@@ -41,7 +41,7 @@ pub struct Service {
     pub host_names: Vec<String>,
     pub depends_on: Vec<String>,
     /// The first mistake in the definition.
-    pub error: Option<Failure>,
+    pub error: Option<ContainerError>,
     /// The referenced variables that have neither a value nor a default.
     pub unset: Vec<String>,
 }
@@ -158,13 +158,13 @@ impl Service {
 
     /// Adds the service and a line to an error: that of the variable which the message is about, or
     /// else that of the service.
-    pub fn blame(&self, failure: Failure) -> Failure {
-        let message = failure.message.to_ascii_uppercase().replace(['.', '-'], "_");
+    pub fn blame(&self, error: ContainerError) -> ContainerError {
+        let message = error.message.to_ascii_uppercase().replace(['.', '-'], "_");
         let rank = |name: &str| {
             let key = name.trim_start_matches("KAFKA_").trim_start_matches("CFG_");
             // Prefer the first full name in the message, and otherwise the longest config key.
             let by_name =
-                failure.message.find(name).map(|position| (usize::MAX - position, name.len()));
+                error.message.find(name).map(|position| (usize::MAX - position, name.len()));
             by_name.or_else(|| {
                 (key.len() < name.len() && key.len() > 4 && message.contains(key))
                     .then_some((0, key.len()))
@@ -175,16 +175,14 @@ impl Service {
             .iter()
             .filter_map(|(name, location)| Some((rank(name)?, location)))
             .max();
-        Failure {
-            hint: failure.hint.clone(),
-            ..self.error_at(
-                variable.map_or(&self.location, |(_, location)| location),
-                &failure.message,
-            )
+        ContainerError {
+            hint: error.hint.clone(),
+            ..self
+                .error_at(variable.map_or(&self.location, |(_, location)| location), &error.message)
         }
     }
 
-    pub fn error_at(&self, location: &str, reason: &str) -> Failure {
+    pub fn error_at(&self, location: &str, reason: &str) -> ContainerError {
         error_at(location, &format!("service '{}': {reason}", self.name))
     }
 
@@ -343,10 +341,10 @@ impl Service {
             let read = match self.optional_text(entry.get("format")).as_str() {
                 "" => files.read(&path, Format::Dotenv),
                 "raw" => files.read(&path, Format::Raw),
-                _ => Err(Failure::usage("the only 'format' of an env_file is 'raw'")),
+                _ => Err(ContainerError::new("the only 'format' of an env_file is 'raw'")),
             };
-            if let Err(failure) = read {
-                self.fail(entry, &failure.message);
+            if let Err(error) = read {
+                self.fail(entry, &error.message);
             }
         }
         for (name, location) in files.locations {

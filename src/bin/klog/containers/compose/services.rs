@@ -14,7 +14,7 @@ use super::role::Role;
 use super::service::{PublishedPort, Service};
 use super::summary::Replacement;
 use super::translation::{Active, Translation, planned_address};
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// The container ports of the known UIs.
 const UI_PORTS: [u16; 5] = [8080, 9000, 9021, 8000, 3000];
@@ -112,7 +112,7 @@ impl Translation<'_> {
         active: &[Active],
         builtin: &[(&Service, BuiltinRegistry)],
         saved: &mut ComposeProject,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ContainerError> {
         for each in active {
             match each.role {
                 Role::Registry => self.add_registry(each.service, saved)?,
@@ -142,7 +142,7 @@ impl Translation<'_> {
         &mut self,
         service: &Service,
         saved: &mut ComposeProject,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ContainerError> {
         if let Some(reason) = self.reason_to_skip(cluster::Service::Registry) {
             self.add_row(service, "skipped", None, reason);
             return Ok(());
@@ -160,8 +160,8 @@ impl Translation<'_> {
 
         if let Some(problem) = config.unreadable.first() {
             let reason = format!("its config may require a login or TLS: cannot read {problem}");
-            let failure = service.error_at(&service.location, &reason);
-            return Err(failure.hint("provide the file, or skip it with --without registry"));
+            let error = service.error_at(&service.location, &reason);
+            return Err(error.hint("provide the file, or skip it with --without registry"));
         }
         if let Some(level) = config.all(REGISTRY_COMPATIBILITY).next() {
             let known = compatibility_level(&level.value)
@@ -199,7 +199,7 @@ impl Translation<'_> {
         &mut self,
         service: &Service,
         saved: &mut ComposeProject,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ContainerError> {
         if let Some(reason) = self.reason_to_skip(cluster::Service::Console) {
             self.add_row(service, "skipped", None, reason);
             return Ok(());
@@ -269,7 +269,7 @@ impl Translation<'_> {
         kind: cluster::Service,
         port: Option<&PublishedPort>,
         detail: &str,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), ContainerError> {
         let by_flag = self.flags.changes.iter().find_map(|change| match change {
             OptionChange::With(other, port) if *other == kind => *port,
             _ => None,
@@ -319,11 +319,10 @@ fn uses_https(setting: &Setting) -> bool {
         .any(|item| item.starts_with("https://") || item.ends_with(":https"))
 }
 
-fn unsupported_in_registry(service: &Service, location: &str, name: &str) -> Failure {
-    let failure =
+fn unsupported_in_registry(service: &Service, location: &str, name: &str) -> ContainerError {
+    let error =
         service.error_at(location, &format!("klog cannot apply the security setting {name}"));
-    failure
-        .hint("skip the registry with --without registry, and secure one with 'klog schema serve'")
+    error.hint("skip the registry with --without registry, and secure one with 'klog schema serve'")
 }
 
 /// Returns where the service publishes the port at the end of `configured`, or else its most likely

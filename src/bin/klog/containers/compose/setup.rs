@@ -9,7 +9,7 @@ use klog::types::TopicName;
 
 use super::script::{Script, UNKNOWN, program_name};
 use super::service::Service;
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 const TOPICS_MAX: usize = 10_000;
 /// The variable of wurstmeister's image.
@@ -40,7 +40,7 @@ pub struct Setup {
     /// The arguments of `rpk cluster config set`.
     pub redpanda_configs: Vec<(String, String)>,
     /// The error to report if the brokers have an authorizer.
-    pub acl_error: Option<Failure>,
+    pub acl_error: Option<ContainerError>,
     pub warnings: BTreeSet<String>,
     /// The services and names of the variables that were read as lists of topics.
     read_variables: BTreeSet<(String, &'static str)>,

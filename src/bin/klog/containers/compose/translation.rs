@@ -8,7 +8,7 @@ use super::script::Script;
 use super::service::{PublishedPort, Service};
 use super::setup::Setup;
 use super::summary::{Replacement, Row};
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// The flags that take precedence over the project.
 pub struct Flags<'a> {
@@ -53,7 +53,7 @@ impl Translation<'_> {
     }
 
     /// Reports the mistakes in a service that klog uses.
-    pub fn require(&mut self, service: &Service) -> Result<(), Failure> {
+    pub fn require(&mut self, service: &Service) -> Result<(), ContainerError> {
         for name in &service.unset {
             self.setup.warnings.insert(format!(
                 "the variable {name} is not set, so it is empty in service '{}'",
@@ -68,7 +68,7 @@ impl Translation<'_> {
         &mut self,
         port: Option<&PublishedPort>,
         service: &Service,
-    ) -> Result<u16, Failure> {
+    ) -> Result<u16, ContainerError> {
         let Some(port) = port.filter(|port| port.number != 0) else { return Ok(0) };
         if let Some((_, other)) = self.ports.iter().find(|(taken, _)| taken.number == port.number) {
             return Err(service.error_at(

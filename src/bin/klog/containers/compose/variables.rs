@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use klog::internal::config::{Settings, text};
 
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// The size limit of each file.
 pub const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -63,13 +63,13 @@ impl Variables {
     }
 
     /// Reads a text file of the project, within the size limits.
-    pub fn read(&self, path: &Path) -> Result<String, Failure> {
+    pub fn read(&self, path: &Path) -> Result<String, ContainerError> {
         let text = self.read_limited(path).and_then(|bytes| text::decode(&bytes));
         text.map_err(|error| unreadable(path, &error))
     }
 
     /// Like [`Variables::read`], but replaces invalid bytes with U+FFFD.
-    pub fn read_lossy(&self, path: &Path) -> Result<String, Failure> {
+    pub fn read_lossy(&self, path: &Path) -> Result<String, ContainerError> {
         let bytes = self.read_limited(path).map_err(|error| unreadable(path, &error))?;
         Ok(text::decode_lossy(&bytes))
     }
@@ -181,8 +181,8 @@ pub fn read_start(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-fn unreadable(path: &Path, error: &io::Error) -> Failure {
-    Failure::usage(format!("cannot read {}: {error}", path.display()))
+fn unreadable(path: &Path, error: &io::Error) -> ContainerError {
+    ContainerError::new(format!("cannot read {}: {error}", path.display()))
 }
 
 /// Returns the length of the variable name at the start of `text`.

@@ -7,7 +7,7 @@ use klog::internal::config::yaml::{self, ScalarType};
 
 use super::location::location;
 use super::variables::Variables;
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// A file, and the context in which its values are read.
 pub struct ComposeFile {
@@ -73,14 +73,15 @@ pub fn read(
     path: &Path,
     directory: &Path,
     variables: &Rc<Variables>,
-) -> Result<Vec<Node>, Failure> {
+) -> Result<Vec<Node>, ContainerError> {
     let text = variables.read(path)?;
     let source = Rc::new(ComposeFile {
         path: path.to_owned(),
         directory: directory.to_owned(),
         variables: Rc::clone(variables),
     });
-    parse(&text, &source).map_err(|reason| Failure::usage(format!("{}: {reason}", path.display())))
+    parse(&text, &source)
+        .map_err(|reason| ContainerError::new(format!("{}: {reason}", path.display())))
 }
 
 /// Parses the config of a program into dotted keys below `key`, and their values. A list of strings

@@ -12,7 +12,7 @@ use super::environment::{Environment, Variable};
 use super::ignored::Ignored;
 use super::mounts::Mounts;
 use super::{security, server_properties};
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// The broker configs of a container.
 pub struct Container {
@@ -29,7 +29,7 @@ impl Container {
         mounts: &Mounts,
         file: Option<&Path>,
         overrides: &[String],
-    ) -> Result<Container, Failure> {
+    ) -> Result<Container, ContainerError> {
         let mut environment =
             Environment::new(variables.iter().map(|(name, value)| (name.into(), value.into())));
         environment.mounts = Some(mounts.clone());
@@ -41,7 +41,7 @@ impl Container {
         {
             let entries = mounts.read(&path).and_then(|bytes| properties::decode(&bytes));
             let entries = entries.map_err(|error| {
-                Failure::usage(format!("cannot read {}: {error}", path.display()))
+                ContainerError::new(format!("cannot read {}: {error}", path.display()))
             })?;
             let named = |Property { line, key, value }| Variable {
                 name: format!("{}, line {line}", path.display()),
@@ -65,10 +65,10 @@ impl Container {
         Ok(container)
     }
 
-    fn apply(&mut self, variables: Vec<Variable>) -> Result<(), Failure> {
+    fn apply(&mut self, variables: Vec<Variable>) -> Result<(), ContainerError> {
         // A provider would read the host's files and variables instead of the container's.
         if let Some(variable) = variables.iter().find(|variable| variable.key == PROVIDERS) {
-            return Err(Failure::usage(format!(
+            return Err(ContainerError::new(format!(
                 "{}: config providers are not supported here; set the values themselves",
                 variable.name
             )));
@@ -83,7 +83,7 @@ impl Container {
     /// Applies the image's users and certificates to the named client listeners, and checks their
     /// security configs. Returns the configs that take effect, and the names of the others. Paths
     /// are still the container's.
-    pub fn finish(self, listeners: &[&str]) -> Result<(Settings, Vec<String>), Failure> {
+    pub fn finish(self, listeners: &[&str]) -> Result<(Settings, Vec<String>), ContainerError> {
         let Container { settings, environment, mut ignored } = self;
         let listener = |name: &&str| ListenerConfig {
             name: (*name).to_owned(),
@@ -99,7 +99,7 @@ impl Container {
 
         ignored.names.extend(security::apply(&environment, &mut config)?);
         ignored.take_redundant_jaas(&mut config);
-        config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
+        config.check_listeners().map_err(|error| ContainerError::new(error.to_string()))?;
         ignored.check_client_properties(&config)?;
 
         let mut names: Vec<String> =

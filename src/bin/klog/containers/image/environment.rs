@@ -11,7 +11,7 @@ use klog::internal::config::{Settings, items, start_key, text};
 
 use super::bitnami;
 use super::mounts::Mounts;
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// Variables of the JVM and the images' scripts, without `KAFKA_`.
 const NOT_CONFIGS: &str = "VERSION HOME DEBUG HOSTNAME ENABLE_KRAFT KRAFT_MODE \
@@ -76,10 +76,10 @@ impl Environment {
     }
 
     /// The error omits the path, because a password is easily put in its place.
-    fn read_secret(&self, variable: &str, path: &Path) -> Result<String, Failure> {
+    fn read_secret(&self, variable: &str, path: &Path) -> Result<String, ContainerError> {
         let text = self.read(path);
         let text = text.map_err(|error| {
-            Failure::usage(format!("cannot read the file that {variable} names: {error}"))
+            ContainerError::new(format!("cannot read the file that {variable} names: {error}"))
         })?;
         Ok(text.trim_end_matches('\n').to_owned())
     }
@@ -89,13 +89,13 @@ impl Environment {
     }
 
     /// Returns a variable, or the contents of the file in `NAME_FILE`.
-    pub fn get(&self, name: &str) -> Result<Option<String>, Failure> {
+    pub fn get(&self, name: &str) -> Result<Option<String>, ContainerError> {
         let of_file = format!("{name}_FILE");
         if let Some(path) = self.variables.get(&of_file) {
             return self.read_secret(&of_file, Path::new(path)).map(Some);
         }
         let value = self.variables.get(name).map(|value| value.clone().into_string());
-        value.transpose().map_err(|_| Failure::usage(format!("{name} is not valid UTF-8")))
+        value.transpose().map_err(|_| ContainerError::new(format!("{name} is not valid UTF-8")))
     }
 
     /// The warning for a broker that was started without `--env`.
@@ -150,9 +150,9 @@ impl Environment {
     }
 
     /// Returns one variable per config. `from_file` may name listeners that the variables refer to.
-    pub fn configs(&self, from_file: &Settings) -> Result<Vec<Variable>, Failure> {
+    pub fn configs(&self, from_file: &Settings) -> Result<Vec<Variable>, ContainerError> {
         if let Some(name) = self.names().find(|name| name.ends_with("_COMMAND")) {
-            return Err(Failure::usage(format!(
+            return Err(ContainerError::new(format!(
                 "{name}: klog does not run commands from the environment"
             ))
             .hint("set the value itself"));

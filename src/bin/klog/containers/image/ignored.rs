@@ -7,7 +7,7 @@ use klog::internal::broker::protocol_of;
 use klog::internal::config::{JAAS, Key, Settings, items_of, start_key};
 use klog::internal::types::visible;
 
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// A value above 1 shows that a broker expects others.
 const REPLICATION_KEYS: [&str; 3] =
@@ -55,7 +55,7 @@ impl Ignored {
 
     /// Fails if the final configuration lacks the security or replication that an ignored key
     /// implies.
-    pub fn into_warnings(mut self, config: &ServerConfig) -> Result<Vec<String>, Failure> {
+    pub fn into_warnings(mut self, config: &ServerConfig) -> Result<Vec<String>, ContainerError> {
         self.check_client_properties(config)?;
         let settings = &config.settings;
         let mut warnings = Vec::new();
@@ -69,7 +69,7 @@ impl Ignored {
                     .is_some_and(|value| value.parse().is_ok_and(|count: i32| count > 1))
             };
             if let Some(key) = REPLICATION_KEYS.into_iter().find(is_above_one) {
-                return Err(Failure::usage(format!(
+                return Err(ContainerError::new(format!(
                     "{key} needs several brokers, but klog cannot find them through ZooKeeper"
                 ))
                 .hint(fix));
@@ -85,7 +85,7 @@ impl Ignored {
                      ZooKeeper",
                     config.node_id
                 );
-                return Err(Failure::usage(reason)
+                return Err(ContainerError::new(reason)
                     .hint(format!("{fix}; for a single broker, remove zookeeper.connect")));
             }
             warnings.push(format!("klog does not use ZooKeeper, so this broker runs alone; {fix}"));
@@ -107,7 +107,7 @@ impl Ignored {
         Ok(warnings)
     }
 
-    pub fn check_client_properties(&self, config: &ServerConfig) -> Result<(), Failure> {
+    pub fn check_client_properties(&self, config: &ServerConfig) -> Result<(), ContainerError> {
         let listeners = config.listeners();
         let is_served = |layer| {
             listeners.iter().any(|each| {
@@ -125,7 +125,7 @@ impl Ignored {
             ("sasl.mechanism", "SASL", self.foreign.contains_key("sasl.mechanism")),
         ] {
             if is_implied && !is_served(layer) {
-                return Err(Failure::usage(format!(
+                return Err(ContainerError::new(format!(
                     "{key} is a client property, and no listener uses {layer}"
                 ))
                 .hint("set the protocol in listeners or listener.security.protocol.map"));

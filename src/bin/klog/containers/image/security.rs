@@ -11,7 +11,7 @@ use klog::internal::config::{JAAS, Settings, items};
 use super::bitnami;
 use super::environment::Environment;
 use super::jaas_file::{self, PLAIN_MODULE};
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 const JVM_OPTIONS: [&str; 3] = ["JAVA_TOOL_OPTIONS", "EXTRA_ARGS", "KAFKA_OPTS"];
 const JVM_TLS_RESTRICTIONS: [&str; 4] = [
@@ -23,7 +23,10 @@ const JVM_TLS_RESTRICTIONS: [&str; 4] = [
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
 /// Completes the configs of the SASL and TLS listeners. Returns the variables that had no effect.
-pub fn apply(environment: &Environment, config: &mut ServerConfig) -> Result<Vec<String>, Failure> {
+pub fn apply(
+    environment: &Environment,
+    config: &mut ServerConfig,
+) -> Result<Vec<String>, ContainerError> {
     let mut names: Vec<String> =
         config.listeners().iter().map(|listener| listener.name.to_ascii_lowercase()).collect();
     let protocol = |name: &str| protocol_of(&config.settings, name).to_ascii_uppercase();
@@ -52,8 +55,10 @@ pub fn apply(environment: &Environment, config: &mut ServerConfig) -> Result<Vec
         name.ends_with("_CLIENT_AUTH") && *name != "KAFKA_TLS_CONTROLLER_CLIENT_AUTH"
     }) {
         if environment.get(name)?.is_some_and(|value| value != "none") {
-            return Err(Failure::usage(format!("{name} applies to no listener that uses TLS"))
-                .hint("correct it or remove it"));
+            return Err(ContainerError::new(format!(
+                "{name} applies to no listener that uses TLS"
+            ))
+            .hint("correct it or remove it"));
         }
     }
     Ok(unused)
@@ -66,17 +71,19 @@ struct Image<'a> {
 }
 
 impl Image<'_> {
-    fn variable(&mut self, name: &str) -> Result<Option<String>, Failure> {
+    fn variable(&mut self, name: &str) -> Result<Option<String>, ContainerError> {
         self.used.insert(name.trim_end_matches("_FILE").to_owned());
         self.environment.get(name)
     }
 
-    fn read(&self, path: &Path) -> Result<String, Failure> {
+    fn read(&self, path: &Path) -> Result<String, ContainerError> {
         let text = self.environment.read(path);
-        text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
+        text.map_err(|error| {
+            ContainerError::new(format!("cannot read {}: {error}", path.display()))
+        })
     }
 
-    fn jvm_options(&self) -> Result<Vec<String>, Failure> {
+    fn jvm_options(&self) -> Result<Vec<String>, ContainerError> {
         let mut all = Vec::new();
         for name in JVM_OPTIONS {
             all.push(self.environment.get(name)?);
@@ -102,7 +109,7 @@ impl Image<'_> {
         }
     }
 
-    fn configure_sasl(&mut self, listener: &str) -> Result<(), Failure> {
+    fn configure_sasl(&mut self, listener: &str) -> Result<(), ContainerError> {
         if self.environment.is_bitnami() {
             self.set_default(listener, MECHANISMS, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
         }
@@ -127,7 +134,7 @@ impl Image<'_> {
         Ok(())
     }
 
-    fn plain_module(&mut self, listener: &str) -> Result<Option<String>, Failure> {
+    fn plain_module(&mut self, listener: &str) -> Result<Option<String>, ContainerError> {
         let options = self.jvm_options()?;
         let named = options
             .iter()
@@ -140,7 +147,7 @@ impl Image<'_> {
             let text = self.read(&path)?;
             let module = jaas_file::plain_module(&text, listener);
             return module.map(Some).map_err(|reason| {
-                Failure::usage(format!("invalid JAAS file {}: {reason}", path.display()))
+                ContainerError::new(format!("invalid JAAS file {}: {reason}", path.display()))
             });
         }
 
@@ -158,7 +165,7 @@ impl Image<'_> {
     }
 
     /// Bitnami's users and passwords. Unlike that image, klog has no default password.
-    fn users(&mut self, with_inter_broker: bool) -> Result<Vec<(String, String)>, Failure> {
+    fn users(&mut self, with_inter_broker: bool) -> Result<Vec<(String, String)>, ContainerError> {
         let split = |list: String| {
             Vec::from_iter(list.replace([',', ';'], " ").split_whitespace().map(str::to_owned))
         };
@@ -167,7 +174,7 @@ impl Image<'_> {
             self.variable("KAFKA_CLIENT_USERS")?.or(passwords.as_ref().map(|_| "user".to_owned()));
         let [names, passwords] = [names, passwords].map(|list| split(list.unwrap_or_default()));
         if names.len() != passwords.len() {
-            return Err(Failure::usage(
+            return Err(ContainerError::new(
                 "KAFKA_CLIENT_PASSWORDS must have one password for each user in KAFKA_CLIENT_USERS",
             ));
         }
@@ -175,7 +182,7 @@ impl Image<'_> {
         let mut users: Vec<_> = names.into_iter().zip(passwords).collect();
         if with_inter_broker && let Some(password) = self.variable("KAFKA_INTER_BROKER_PASSWORD")? {
             if password.contains(char::is_whitespace) {
-                return Err(Failure::usage(
+                return Err(ContainerError::new(
                     "KAFKA_INTER_BROKER_PASSWORD must not contain whitespace",
                 ));
             }
@@ -186,13 +193,13 @@ impl Image<'_> {
         Ok(users)
     }
 
-    fn configure_tls(&mut self, listener: &str) -> Result<(), Failure> {
+    fn configure_tls(&mut self, listener: &str) -> Result<(), ContainerError> {
         let options = self.jvm_options()?;
         if let Some(option) = JVM_TLS_RESTRICTIONS
             .iter()
             .find(|prefix| options.iter().any(|option| option.starts_with(**prefix)))
         {
-            return Err(Failure::usage(format!(
+            return Err(ContainerError::new(format!(
                 "klog cannot apply the JVM option {option}…, and ignoring it could weaken TLS"
             ))
             .hint("remove it, and restrict TLS with ssl.enabled.protocols and ssl.cipher.suites"));
@@ -231,7 +238,7 @@ impl Image<'_> {
         self.find_stores(listener)
     }
 
-    fn find_stores(&mut self, listener: &str) -> Result<(), Failure> {
+    fn find_stores(&mut self, listener: &str) -> Result<(), ContainerError> {
         let is_pem =
             self.variable("KAFKA_TLS_TYPE")?.is_some_and(|kind| kind.eq_ignore_ascii_case("PEM"));
         let environment = self.environment;
@@ -262,7 +269,7 @@ impl Image<'_> {
         }
         let require = |name: &str| {
             find(name).ok_or_else(|| {
-                Failure::usage(format!(
+                ContainerError::new(format!(
                     "listener {} uses TLS but has no keystore",
                     listener.to_ascii_uppercase()
                 ))
@@ -285,8 +292,8 @@ impl Image<'_> {
     }
 }
 
-fn conflict(variable: &str, key: &str, listener: &str) -> Failure {
-    Failure::usage(format!(
+fn conflict(variable: &str, key: &str, listener: &str) -> ContainerError {
+    ContainerError::new(format!(
         "{variable} conflicts with {key} on listener {}",
         listener.to_ascii_uppercase()
     ))

@@ -7,7 +7,7 @@ use klog::internal::config::{self, JAAS, start_key};
 
 use super::environment::Variable;
 use super::foreign_keys;
-use crate::error::Failure;
+use crate::containers::ContainerError;
 
 /// Sets a config, given its name and value.
 pub type Apply<'a> = &'a mut dyn FnMut(&str, &str) -> Result<(), String>;
@@ -28,13 +28,13 @@ pub fn apply_variables(
     variables: Vec<Variable>,
     foreign: &mut config::Settings,
     apply: Apply<'_>,
-) -> Result<(), Failure> {
+) -> Result<(), ContainerError> {
     let numbered = variables
         .into_iter()
         .enumerate()
         .map(|(line, Variable { name, key, value })| (name, Property { line, key, value }));
     let (names, entries): (Vec<_>, Vec<_>) = numbered.unzip();
-    apply_properties(entries, Some(&names), &[], foreign, apply).map_err(Failure::usage)
+    apply_properties(entries, Some(&names), &[], foreign, apply).map_err(ContainerError::new)
 }
 
 /// Reports all errors at once. If there are `variables`, an entry's line is an index into them.
