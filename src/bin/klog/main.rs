@@ -4,7 +4,6 @@ mod args;
 mod cli;
 mod cmd;
 mod command;
-mod containers;
 mod context;
 mod error;
 mod output;

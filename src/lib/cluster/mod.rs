@@ -50,6 +50,8 @@
 //! shares with the `klog cluster` subcommands. A [`Cluster`] value locks that directory, so drop it
 //! before you run a subcommand that changes the same cluster.
 
+#[cfg(feature = "console")]
+pub(crate) mod containers;
 pub(crate) mod definition;
 mod error;
 pub(crate) mod faults;

@@ -110,6 +110,37 @@ pub mod cluster {
         ClusterError, ClusterState, DescribedNode, Home, State, Topic, kill_all, running,
     };
     pub use crate::protocol::api::k30008_trace::TracedRequest;
+
+    #[cfg(feature = "console")]
+    pub mod containers {
+        pub use crate::cluster::containers::ContainerError;
+
+        pub mod compose {
+            pub use crate::cluster::containers::compose::{
+                Flags, Project, Summary, is_compose_file, load,
+            };
+        }
+
+        pub mod image {
+            pub mod environment {
+                pub use crate::cluster::containers::image::environment::Environment;
+            }
+
+            pub mod ignored {
+                pub use crate::cluster::containers::image::ignored::Ignored;
+            }
+
+            pub mod security {
+                pub use crate::cluster::containers::image::security::apply;
+            }
+
+            pub mod server_properties {
+                pub use crate::cluster::containers::image::server_properties::{
+                    Apply, apply_file, apply_variables,
+                };
+            }
+        }
+    }
 }
 
 pub mod config {

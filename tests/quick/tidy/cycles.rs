@@ -7,8 +7,11 @@ use regex::Regex;
 use super::imports::{absolute_paths, code_of, cycles};
 use super::{SourceFile, assert_none, sources};
 
-/// In these modules of the binary, even a parent and its child form no cycle.
-const ACYCLIC: [&str; 4] = ["cmd::serve", "cmd::consume", "session", "containers"];
+/// In these modules, even a parent and its child form no cycle.
+const ACYCLIC: [(&str, &[&str]); 2] = [
+    ("src/lib", &["cluster::containers"]),
+    ("src/bin/klog", &["cmd::serve", "cmd::consume", "session"]),
+];
 
 /// The cycles that remain: one module of each, and how many modules it has. None may grow.
 const KNOWN_CYCLES: &[(&str, usize)] = &[
@@ -70,17 +73,19 @@ fn sibling_cycle_is_found_through_a_reexport() {
 }
 
 #[test]
-fn files_of_the_binary_form_no_cycle() {
-    let all = sources("src/bin/klog");
-    for root in ACYCLIC {
-        let files: Vec<(String, String)> = all
-            .iter()
-            .filter(|source| is_within(&module_of(source), root))
-            .map(|source| (module_of(source), code_of(source)))
-            .collect();
-        let edges = edges(&files);
-        assert!(!edges.is_empty(), "{root} has no imports");
-        assert_none(cycles(edges));
+fn files_of_acyclic_modules_form_no_cycle() {
+    for (directory, roots) in ACYCLIC {
+        let all = sources(directory);
+        for root in roots {
+            let files: Vec<(String, String)> = all
+                .iter()
+                .filter(|source| is_within(&module_of(source), root))
+                .map(|source| (module_of(source), code_of(source)))
+                .collect();
+            let edges = edges(&files);
+            assert!(!edges.is_empty(), "{root} has no imports");
+            assert_none(cycles(edges));
+        }
     }
 }
 

@@ -146,8 +146,9 @@ fn messages_name_only_flags_of_their_subcommands() {
         let literals = literals(&source.text);
         for literal in literals.iter().filter(|literal| literal.line <= source.code.len()) {
             let mut wrong = flags.wrong_in_command_lines(&literal.text);
-            // The binary also names the flags of other programs, which it translates.
-            if in_library.is_some() {
+            // The binary and `containers` also name the flags of other programs, which they
+            // translate.
+            if in_library.is_some() && source.module != "cluster::containers" {
                 wrong.extend(flags.wrong_for_owners(&literal.text, owners));
             }
             bad.extend(wrong.iter().map(|why| format!("{}:{}: {why}", source.path, literal.line)));

@@ -155,6 +155,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "broker",
         ],
     ),
+    ("cluster::containers", &["types", "os", "config", "client", "broker", "registry", "cluster"]),
     (
         "console",
         &[
@@ -217,22 +218,12 @@ const BINARY_MAY_IMPORT: &[&str] = &[
     "tools::copy",
     "tools::backup",
     "cluster",
+    "cluster::containers",
     "console",
 ];
 /// The modules of the binary. Each may import only those before it.
-const BINARY_ORDER: &[&str] = &[
-    "containers",
-    "error",
-    "args",
-    "output",
-    "context",
-    "process",
-    "session",
-    "command",
-    "cmd",
-    "cli",
-    "main",
-];
+const BINARY_ORDER: &[&str] =
+    &["error", "args", "output", "context", "process", "session", "command", "cmd", "cli", "main"];
 /// The state machines. They use no clock, no threads and no hash-dependent iteration order.
 const CORES: &[&str] = &[
     "security",

@@ -1,8 +1,9 @@
 //! Maps the errors in Compose projects and in the variables of Kafka images to failures.
 
+use klog::internal::cluster::containers::ContainerError;
+
 use super::Failure;
 use super::hints::Hint;
-use crate::containers::ContainerError;
 
 impl From<ContainerError> for Failure {
     fn from(error: ContainerError) -> Failure {

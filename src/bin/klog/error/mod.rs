@@ -17,13 +17,13 @@ use std::io;
 
 use klog::client::{ClientError, ConfigError};
 use klog::cluster::ClusterError;
+use klog::internal::cluster::containers::ContainerError;
 use klog::internal::tools::ToolError;
 use klog::internal::tools::read::pipeline::PipelineError;
 
 pub use self::client::{from_client, from_config_request};
 pub use self::code::Code;
 use self::hints::Hint;
-use crate::containers::ContainerError;
 
 /// The exit status after any failure other than a usage error.
 pub const FAILED: u8 = 1;

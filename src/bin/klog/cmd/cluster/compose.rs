@@ -4,9 +4,9 @@ use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use klog::cluster::{Cluster, ClusterError, Home};
+use klog::internal::cluster::containers::compose::Summary;
 use serde::Serialize;
 
-use crate::containers::compose::Summary;
 use crate::error::hints::shell_quote;
 use crate::error::{Code, Failure};
 use crate::output::Output;

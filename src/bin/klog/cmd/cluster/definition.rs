@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use klog::cluster::{Environment, Home, PortChoice};
+use klog::internal::cluster::containers::compose::{self, Project, Summary};
 use klog::internal::cluster::{
     DEFAULT_NAME, Description, NODES_MAX, OptionChange, named_by_environment,
 };
@@ -12,7 +13,6 @@ use klog::internal::config;
 use super::compose::check_owner;
 use super::{NamedClusterArgs, select_home};
 use crate::args::items;
-use crate::containers::compose::{self, Project, Summary};
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;

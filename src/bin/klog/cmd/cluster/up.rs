@@ -9,6 +9,7 @@ use klog::cluster::{
     Cluster, ClusterState, Environment, Home, Plan, PortChoice, Readiness, StartOutcome, Status,
     Up, Watch,
 };
+use klog::internal::cluster::containers::compose::Summary;
 use klog::internal::cluster::{self, Change, DEFAULT_NAME, Description, ShutdownSignals, numbered};
 use klog::internal::config::{self, ConfigError};
 use klog::internal::tools::admin::topic_config::lower_defaults;
@@ -25,7 +26,6 @@ use super::{
 };
 use crate::cmd::apply::topics;
 use crate::command::{Names, Scope, Subcommand};
-use crate::containers::compose::Summary;
 use crate::context::Context;
 use crate::error::{Failure, SilentExit};
 use crate::output::report::{format_nodes, list_of};

@@ -4,6 +4,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use klog::broker::ServerConfig;
+use klog::internal::cluster::containers::image::ignored::Ignored;
 use klog::internal::config::{Settings, items_of};
 use klog::internal::tools::admin::listeners::{
     parse_advertised_address, parse_listen_address, wildcard_host,
@@ -12,7 +13,6 @@ use klog::internal::types::{join_host_port, split_host_port};
 use klog::types::HostPort;
 
 use super::flags::{CLIENT_PORT, ClusterFlags};
-use crate::containers::image::ignored::Ignored;
 use crate::error::Failure;
 
 /// With `--env`, binds each advertised port unless `listeners` is set: on the host of `--listen`,

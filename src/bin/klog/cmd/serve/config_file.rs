@@ -7,12 +7,12 @@ use std::fmt;
 use std::path::Path;
 
 use anyhow::Context as _;
+use klog::internal::cluster::containers::image::server_properties::{self, Apply};
 use klog::internal::config::properties;
 use klog::internal::config::{self, is_text, text, yaml};
 use serde::de::{DeserializeSeed, Deserializer, MapAccess, Visitor};
 
 use super::flags::FLAGS;
-use crate::containers::image::server_properties::{self, Apply};
 use crate::error::Failure;
 
 /// Calls `apply` with the name and value of each config, in order. Its errors get the line number.

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use klog::broker::{Server, ServerConfig, StartError};
 use klog::internal::cluster::ShutdownSignals;
+use klog::internal::cluster::containers::image::environment::Environment;
 use klog::types::BrokerId;
 use serde::Serialize;
 use serde_json::json;
@@ -23,7 +24,6 @@ use tokio::runtime::Builder;
 
 use super::schema::serve::EmbeddedRegistry;
 use crate::command::{Names, Subcommand};
-use crate::containers::image::environment::Environment;
 use crate::context::Context;
 use crate::error::{Code, Failure};
 use crate::output::Output;

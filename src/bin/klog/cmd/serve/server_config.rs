@@ -7,6 +7,9 @@ use std::path::PathBuf;
 use klog::broker::{ClusterConfig, FirstUser, ListenerConfig, ServerConfig};
 use klog::client::Password;
 use klog::internal::broker::peer::Secret;
+use klog::internal::cluster::containers::image::environment::Environment;
+use klog::internal::cluster::containers::image::ignored::Ignored;
+use klog::internal::cluster::containers::image::{security, server_properties};
 use klog::internal::config;
 use klog::internal::tools::admin::listeners::{
     Listeners, check_standalone, host_of, parse_advertised_address, parse_host_port,
@@ -19,9 +22,6 @@ use super::args::ServeArgs;
 use super::flags::{CLIENT_PORT, ClusterFlags, FLAGS};
 use super::{addresses, config_file, kafka_keys};
 use crate::cmd::user::new_password;
-use crate::containers::image::environment::Environment;
-use crate::containers::image::ignored::Ignored;
-use crate::containers::image::{security, server_properties};
 use crate::error::Failure;
 
 const SECRET_VARIABLE: &str = "KLOG_CLUSTER_SECRET";

@@ -6,12 +6,11 @@ use std::ffi::OsString;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klog::internal::config::properties;
-use klog::internal::config::{Settings, items, start_key, text};
-
 use super::bitnami;
 use super::mounts::Mounts;
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::config::properties;
+use crate::config::{Settings, items, start_key, text};
 
 /// Variables of the JVM and the images' scripts, without `KAFKA_`.
 const NOT_CONFIGS: &str = "VERSION HOME DEBUG HOSTNAME ENABLE_KRAFT KRAFT_MODE \
@@ -141,7 +140,7 @@ impl Environment {
     pub fn default_data(&self) -> Option<PathBuf> {
         let data = self.bitnami_volume().join("data");
         // A stray KAFKA_CFG_ variable must not move the data off the volume of another image.
-        let mount_points = klog::internal::os::sys::mount_points();
+        let mount_points = crate::os::sys::mount_points();
         let is_mounted =
             mount_points.iter().any(|point| point.parent().is_some() && data.starts_with(point));
         let has_volume =

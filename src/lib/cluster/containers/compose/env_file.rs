@@ -2,11 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use klog::internal::config::Settings;
-
 use super::location::{error_at, location};
 use super::variables::Variables;
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::config::Settings;
 
 const SYNTAX: &str = "expected NAME=VALUE";
 

@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 
-use klog::cluster::{ClusterState, Home, Service};
-use klog::types::BrokerId;
-
 use super::service::PublishedPort;
+use crate::cluster::{ClusterState, Home, Service};
+use crate::types::BrokerId;
 
 pub struct Summary {
     pub rows: Vec<Row>,

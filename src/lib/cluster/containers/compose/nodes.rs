@@ -1,18 +1,17 @@
 //! Turns the brokers of a project into the nodes of one cluster.
 
-use klog::cluster::{DescribedNode, PortChoice};
-use klog::internal::cluster::{ComposeProject, Description, NODES_MAX, PublishedListener};
-use klog::internal::config::Settings;
-use klog::internal::types::is_loopback;
-use klog::types::BrokerId;
-
 use super::broker::Broker;
 use super::listeners::{Audience, Listener, used_by_host};
 use super::role::is_redpanda;
 use super::service::{PublishedPort, Service};
 use super::summary::Replacement;
 use super::translation::{Translation, planned_address};
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::cluster::{
+    ComposeProject, DescribedNode, Description, NODES_MAX, PortChoice, PublishedListener,
+};
+use crate::config::Settings;
+use crate::types::{BrokerId, is_loopback};
 
 pub const SEVERAL_CLUSTERS: &str =
     "klog starts one cluster; give the brokers of the others a profile, so that they are skipped";

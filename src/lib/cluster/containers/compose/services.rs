@@ -4,17 +4,15 @@
 //! A setting counts only by its whole name. Parts of names mislead: these programs also have logins
 //! and TLS for reaching the brokers.
 
-use klog::cluster::{self, PortChoice};
-use klog::internal::cluster::{ComposeProject, OptionChange};
-use klog::internal::registry::compatibility_level;
-
 use super::program_config::{ProgramConfig, Setting, is_off};
 use super::redpanda::BuiltinRegistry;
 use super::role::Role;
 use super::service::{PublishedPort, Service};
 use super::summary::Replacement;
 use super::translation::{Active, Translation, planned_address};
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::cluster::{self, ComposeProject, OptionChange, PortChoice};
+use crate::registry::compatibility_level;
 
 /// The container ports of the known UIs.
 const UI_PORTS: [u16; 5] = [8080, 9000, 9021, 8000, 3000];

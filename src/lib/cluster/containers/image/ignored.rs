@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use klog::broker::ServerConfig;
-use klog::internal::broker::protocol_of;
-use klog::internal::config::{JAAS, Key, Settings, items_of, start_key};
-use klog::internal::types::visible;
-
-use crate::containers::ContainerError;
+use crate::broker::ServerConfig;
+use crate::broker::config::protocol_map::protocol_of;
+use crate::cluster::containers::ContainerError;
+use crate::config::{JAAS, Key, Settings, items_of, start_key};
+use crate::types::visible;
 
 /// A value above 1 shows that a broker expects others.
 const REPLICATION_KEYS: [&str; 3] =

@@ -1,10 +1,9 @@
 //! Works out which of a broker's listeners the host uses, and on which ports.
 
-use klog::internal::broker::protocol_of;
-use klog::internal::config::{Settings, items_of};
-use klog::internal::types::is_loopback;
-
 use super::service::{PublishedPort, Service};
+use crate::broker::config::protocol_map::protocol_of;
+use crate::config::{Settings, items_of};
+use crate::types::is_loopback;
 
 /// A client listener of a container.
 #[derive(Clone)]

@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use klog::client::LoginMechanism;
-use klog::internal::config::{self, Key, Settings, items_of};
-use klog::types::BrokerId;
-
 use super::listeners::{Listener, client_listeners};
 use super::role::arguments_of;
 use super::script::{Script, UNKNOWN};
 use super::service::Service;
 use super::setup::{Arguments, Setup};
-use crate::containers::ContainerError;
-use crate::containers::image::container::Container;
+use crate::broker::config::protocol_map::protocol_of;
+use crate::client::LoginMechanism;
+use crate::cluster::containers::ContainerError;
+use crate::cluster::containers::image::container::Container;
+use crate::config::{self, Key, Settings, items_of};
+use crate::types::BrokerId;
 
 const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const PLAIN_USERS: &str = "plain.sasl.jaas.config";
@@ -78,7 +78,7 @@ impl Broker {
     /// Whether the file secures the traffic between brokers.
     pub fn has_inter_broker_security(&self) -> bool {
         let by_name = items_of(&self.settings, "inter.broker.listener.name")
-            .map(|name| klog::internal::broker::protocol_of(&self.settings, name));
+            .map(|name| protocol_of(&self.settings, name));
         by_name
             .chain(items_of(&self.settings, "security.inter.broker.protocol"))
             .any(|protocol| !protocol.eq_ignore_ascii_case("PLAINTEXT"))

@@ -28,10 +28,8 @@ mod yaml;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use klog::cluster::{self, Environment};
-use klog::internal::cluster::{ComposeProject, Description, OptionChange};
-
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::cluster::{self, ComposeProject, Description, Environment, OptionChange};
 use broker::Broker;
 use location::{error_at, location};
 pub use project::{Project, is_compose_file};

@@ -4,14 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use klog::internal::config::text;
-
 use super::env_file;
 use super::location::error_at;
 use super::service::Service;
 use super::variables::{Variables, read_start};
 use super::yaml::{self, ComposeFile, Merge, Node, Value};
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::config::text;
 
 /// How deep `include` and `extends` may nest. The limit also ends a cycle.
 const NESTING_MAX: usize = 16;
@@ -141,10 +140,9 @@ impl Project {
             }
         }
 
-        let profiles: Vec<&str> = klog::internal::config::items(
-            self.variables.get("COMPOSE_PROFILES").unwrap_or_default(),
-        )
-        .collect();
+        let profiles: Vec<&str> =
+            crate::config::items(self.variables.get("COMPOSE_PROFILES").unwrap_or_default())
+                .collect();
         let mut services = Vec::new();
         for (name, layers) in all.iter().filter(|(_, layers)| !layers.is_empty()) {
             services.push(Service::read(name, layers, &self.documents, &self.variables, &profiles));

@@ -1,13 +1,12 @@
 //! Applies the lines of a `server.properties`, or the variables that an image turns into such
 //! lines.
 
-use klog::internal::config::properties::Property;
-use klog::internal::config::properties::providers::{PROVIDERS, Providers};
-use klog::internal::config::{self, JAAS, start_key};
-
 use super::environment::Variable;
 use super::foreign_keys;
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::config::properties::Property;
+use crate::config::properties::providers::{PROVIDERS, Providers};
+use crate::config::{self, JAAS, start_key};
 
 /// Sets a config, given its name and value.
 pub type Apply<'a> = &'a mut dyn FnMut(&str, &str) -> Result<(), String>;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
 
 pub fn location(path: &Path, line: usize) -> String {
     format!("{}, line {line}", path.display())

@@ -1,11 +1,10 @@
 //! Recognizes what a service is by its image and command. Its name says nothing: an application can
 //! be called `schema-registry`.
 
-use klog::types::HostPort;
-
 use super::script::{self, Script, program_name};
 use super::service::Service;
 use super::setup::mentions_setup;
+use crate::types::HostPort;
 
 const BROKER_IMAGES: &str = "kafka kafka-native kafka-kraft bitnami-kafka cp-kafka cp-server \
      cp-enterprise-kafka confluent-local redpanda";

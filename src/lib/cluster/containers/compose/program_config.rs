@@ -2,10 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use klog::internal::config::properties;
-
 use super::service::Service;
 use super::yaml;
+use crate::config::properties;
 
 const YAML_EXTENSIONS: [&str; 3] = ["yml", "yaml", "json"];
 const PROPERTIES_EXTENSIONS: [&str; 2] = ["properties", "conf"];

@@ -3,11 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use klog::internal::config::yaml::{self, ScalarType};
-
 use super::location::location;
 use super::variables::Variables;
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::config::yaml::{self, ScalarType};
 
 /// A file, and the context in which its values are read.
 pub struct ComposeFile {

@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 
-use klog::internal::config::text;
+use crate::config::text;
 
 /// The size limit of a mounted config file, script or keystore.
 const FILE_BYTES_MAX: u64 = 1 << 20;

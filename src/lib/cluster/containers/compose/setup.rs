@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use klog::cluster::Topic;
-use klog::internal::config::{self, Scope, Settings};
-use klog::types::TopicName;
-
 use super::script::{Script, UNKNOWN, program_name};
 use super::service::Service;
-use crate::containers::ContainerError;
+use crate::cluster::Topic;
+use crate::cluster::containers::ContainerError;
+use crate::config::{self, Scope, Settings};
+use crate::types::TopicName;
 
 const TOPICS_MAX: usize = 10_000;
 /// The variable of wurstmeister's image.

@@ -2,16 +2,15 @@
 
 use std::path::Path;
 
-use klog::internal::config::{Settings, items};
-use klog::types::HostPort;
-
 use super::program_config::{is_off, is_one_of};
 use super::role::redpanda_arguments;
 use super::script::Script;
 use super::service::{PublishedPort, Service};
 use super::setup::{Arguments, Setup};
 use super::yaml;
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::config::{Settings, items};
+use crate::types::HostPort;
 
 /// Redpanda's properties and their variables, without `KAFKA_`.
 const EQUIVALENTS: [(&str, &str); 12] = [

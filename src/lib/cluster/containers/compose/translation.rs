@@ -1,14 +1,12 @@
 //! The state that is collected while the services of a project are translated.
 
-use klog::cluster::PortChoice;
-use klog::internal::cluster::OptionChange;
-
 use super::role::Role;
 use super::script::Script;
 use super::service::{PublishedPort, Service};
 use super::setup::Setup;
 use super::summary::{Replacement, Row};
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::cluster::{OptionChange, PortChoice};
 
 /// The flags that take precedence over the project.
 pub struct Flags<'a> {

@@ -3,16 +3,15 @@
 
 use std::path::Path;
 
-use klog::broker::{ListenerConfig, ServerConfig};
-use klog::internal::config::properties::providers::PROVIDERS;
-use klog::internal::config::properties::{self, Property};
-use klog::internal::config::{self, Key, Settings, start_key};
-
 use super::environment::{Environment, Variable};
 use super::ignored::Ignored;
 use super::mounts::Mounts;
 use super::{security, server_properties};
-use crate::containers::ContainerError;
+use crate::broker::{ListenerConfig, ServerConfig};
+use crate::cluster::containers::ContainerError;
+use crate::config::properties::providers::PROVIDERS;
+use crate::config::properties::{self, Property};
+use crate::config::{self, Key, Settings, start_key};
 
 /// The broker configs of a container.
 pub struct Container {

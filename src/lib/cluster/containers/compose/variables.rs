@@ -6,9 +6,8 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::rc::Rc;
 
-use klog::internal::config::{Settings, text};
-
-use crate::containers::ContainerError;
+use crate::cluster::containers::ContainerError;
+use crate::config::{Settings, text};
 
 /// The size limit of each file.
 pub const FILE_BYTES_MAX: u64 = 1 << 20;

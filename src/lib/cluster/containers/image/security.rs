@@ -4,14 +4,13 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use klog::broker::ServerConfig;
-use klog::internal::broker::protocol_of;
-use klog::internal::config::{JAAS, Settings, items};
-
 use super::bitnami;
 use super::environment::Environment;
 use super::jaas_file::{self, PLAIN_MODULE};
-use crate::containers::ContainerError;
+use crate::broker::ServerConfig;
+use crate::broker::config::protocol_map::protocol_of;
+use crate::cluster::containers::ContainerError;
+use crate::config::{JAAS, Settings, items};
 
 const JVM_OPTIONS: [&str; 3] = ["JAVA_TOOL_OPTIONS", "EXTRA_ARGS", "KAFKA_OPTS"];
 const JVM_TLS_RESTRICTIONS: [&str; 4] = [

@@ -1,7 +1,7 @@
 //! Decides whether a legacy, vendor or misspelled key in a properties file or the environment can
 //! be ignored.
 
-use klog::internal::config::{Scope, keys, start_key};
+use crate::config::{Scope, keys, start_key};
 
 /// Prefixes of components that klog does not run. Their credentials protect nothing in the broker.
 const ABSENT_COMPONENTS: &str = "zookeeper. cruise.control. kafka.rest. password.encoder. \

@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use klog::internal::config::Settings;
-
 use super::super::service::Service;
 use super::super::shell::{NESTING_MAX, Step};
+use crate::config::Settings;
 
 /// Stands for text that cannot be known.
 pub const UNKNOWN: &str = "\0";

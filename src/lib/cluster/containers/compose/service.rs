@@ -4,14 +4,14 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use indexmap::IndexMap;
-use klog::internal::config::Settings;
 
 use super::env_file::{EnvFiles, Format};
 use super::location::error_at;
 use super::variables::Variables;
 use super::yaml::{Merge, Node, Value};
-use crate::containers::ContainerError;
-use crate::containers::image::mounts::{Mount, Mounts};
+use crate::cluster::containers::ContainerError;
+use crate::cluster::containers::image::mounts::{Mount, Mounts};
+use crate::config::Settings;
 
 /// A service. Reading one never fails, because a mistake in a service that klog skips does not
 /// matter.
