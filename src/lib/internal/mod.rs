@@ -5,7 +5,6 @@
 
 pub mod broker {
     pub use crate::broker::api::node::Node;
-    pub use crate::broker::config::protocol_map::protocol_of;
     pub use crate::broker::runtime::pool::prepare_workers;
     pub use crate::broker::state::peers::Peers;
     pub use crate::broker::storage::partition::Partition;
@@ -62,9 +61,7 @@ pub mod client {
 
 pub mod cluster {
     pub use crate::broker::fault::{FaultSpec, LAUNCHER_CLIENT_ID};
-    pub use crate::cluster::definition::compose::{
-        ComposeProject, PublishedListener, sensitive_node_configs,
-    };
+    pub use crate::cluster::definition::compose::sensitive_node_configs;
     pub use crate::cluster::definition::description::{
         Description, GroupConfigs, NODES_MAX, declared_topics, numbered,
     };
@@ -145,27 +142,25 @@ pub mod cluster {
 
 pub mod config {
     pub use crate::config::{
-        BrokerConfig, ConfigError, JAAS, Key, Kind, Layers, Rule, Scope, Settings, TopicConfig,
-        check, in_config_unit, is_text, items, items_of, key, keys, parse_size, set, start_key,
+        BrokerConfig, ConfigError, Key, Kind, Layers, Rule, Scope, Settings, TopicConfig, check,
+        in_config_unit, is_text, items, items_of, key, keys, parse_size, set, start_key,
     };
 
     #[cfg(feature = "console")]
     pub mod properties {
-        pub use crate::config::properties::{Property, decode, parse_value, read};
+        pub use crate::config::properties::{Property, read};
 
         pub mod providers {
-            pub use crate::config::properties::providers::{PROVIDERS, Providers};
+            pub use crate::config::properties::providers::Providers;
         }
     }
 
     pub mod text {
-        pub use crate::config::text::{decode, decode_lossy, read};
+        pub use crate::config::text::{decode, read};
     }
 
     pub mod yaml {
-        pub use crate::config::yaml::{
-            Node, Scalar, ScalarType, Value, documents, read, read_with,
-        };
+        pub use crate::config::yaml::{Scalar, read, read_with};
     }
 }
 
@@ -192,10 +187,10 @@ pub mod os {
         pub use crate::os::sys::{
             SPAWN_SESSION, all_pids, command_line, evict, exit_status, grow_pipe, host_name,
             ignores_signal, inheritable_descriptors, is_from_terminal, is_per_process, memory_use,
-            mount_points, open_for_writing, open_process, parent_of, path_of, pipe_id,
-            raise_descriptor_limit, sockets_of, stdin_has_writers, unread_pipe_bytes, unsent_bytes,
-            variables, wait_for_exited_child, wait_readable, wait_readable_unless,
-            was_stdout_closed, write_without_blocking,
+            open_for_writing, open_process, parent_of, path_of, pipe_id, raise_descriptor_limit,
+            sockets_of, stdin_has_writers, unread_pipe_bytes, unsent_bytes, variables,
+            wait_for_exited_child, wait_readable, wait_readable_unless, was_stdout_closed,
+            write_without_blocking,
         };
     }
 }

@@ -174,8 +174,7 @@ impl Home {
 impl Environment {
     /// Creates the environment of the Compose file at `path`. `users` are the names and passwords
     /// of its SCRAM users.
-    #[doc(hidden)]
-    pub fn of_compose_file(
+    pub(in crate::cluster) fn of_compose_file(
         path: &Path,
         changes: Vec<OptionChange>,
         users: &Settings,

@@ -19,6 +19,7 @@ const NAME_VARIABLE: &str = "COMPOSE_PROJECT_NAME";
 
 /// The merged files of a project.
 pub struct Project {
+    /// The project's name, which is also the default name of its cluster.
     pub name: String,
     /// The canonical directory of the first file.
     pub directory: PathBuf,

@@ -6,11 +6,15 @@ use super::service::PublishedPort;
 use crate::cluster::{ClusterState, Home, Service};
 use crate::types::BrokerId;
 
+/// What a translated project starts, replaces and skips.
 pub struct Summary {
+    /// One row per service, in the order of the project.
     pub rows: Vec<Row>,
     /// The ports that the project fixes, each with its service.
     pub ports: Vec<(PublishedPort, String)>,
+    /// The canonical directory of the project's first file.
     pub directory: PathBuf,
+    /// Whether the project defines its own security.
     pub is_secured: bool,
 }
 

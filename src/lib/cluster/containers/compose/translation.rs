@@ -10,7 +10,9 @@ use crate::cluster::{OptionChange, PortChoice};
 
 /// The flags that take precedence over the project.
 pub struct Flags<'a> {
+    /// Replaces the ports that the project publishes.
     pub port: Option<PortChoice>,
+    /// The options and services to turn on or off, in order.
     pub changes: &'a [OptionChange],
     /// Returns the host of an earlier `--expose`, given the project's name.
     pub saved_expose: &'a dyn Fn(&str) -> Option<String>,

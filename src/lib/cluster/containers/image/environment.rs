@@ -83,6 +83,7 @@ impl Environment {
         Ok(text.trim_end_matches('\n').to_owned())
     }
 
+    /// Returns the names of the variables that are set.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.variables.keys().map(String::as_str)
     }
@@ -107,6 +108,7 @@ impl Environment {
             .then(|| format!("these variables are read only with --env: {}", names.join(", ")))
     }
 
+    /// Returns whether a variable is one that only Bitnami's image reads.
     pub fn is_bitnami(&self) -> bool {
         self.names().any(|name| {
             name.starts_with("KAFKA_CFG_")

@@ -12,6 +12,7 @@ use crate::types::visible;
 const REPLICATION_KEYS: [&str; 3] =
     ["default.replication.factor", "min.insync.replicas", "offsets.topic.replication.factor"];
 
+/// The configs and variables that are accepted but have no effect.
 #[derive(Default)]
 pub struct Ignored {
     /// Legacy and vendor keys with their values.
@@ -21,6 +22,7 @@ pub struct Ignored {
 }
 
 impl Ignored {
+    /// Returns whether `zookeeper.connect` names a server.
     pub fn has_zookeeper(&self) -> bool {
         self.foreign.get("zookeeper.connect").is_some_and(|servers| !servers.is_empty())
     }
@@ -106,6 +108,7 @@ impl Ignored {
         Ok(warnings)
     }
 
+    /// Fails if a client property implies TLS or SASL, which no listener uses.
     pub fn check_client_properties(&self, config: &ServerConfig) -> Result<(), ContainerError> {
         let listeners = config.listeners();
         let is_served = |layer| {
