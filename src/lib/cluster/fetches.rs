@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::broker::fault::LAUNCHER_CLIENT_ID;
 use crate::broker::peer::PeerError;
 use crate::client::try_concurrently;
-use crate::cluster::faults::requests::node_failed;
+use crate::cluster::faults::requests::failed;
 use crate::cluster::monitor::probe;
 use crate::cluster::{ClusterError, ClusterState, Home, NodeState, State};
 use crate::os::sys::Ports;
@@ -89,7 +89,7 @@ pub struct MemberAssignments {
 ///
 /// # Errors
 ///
-/// Fails if a running node does not respond, as when an older klog has started it.
+/// Fails if a running node does not respond.
 pub async fn consumer_fetches(
     home: &Home,
     state: &ClusterState,
@@ -129,7 +129,9 @@ async fn call(
     let response = tokio::time::timeout(REQUEST_TIMEOUT, call).await;
     match response.unwrap_or(Err(PeerError::TimedOut)) {
         Ok(response) => Ok((id, response)),
-        Err(error) => Err(node_failed(format!("cannot list the fetches of node {id}"), id, &error)),
+        Err(error) => {
+            Err(failed(format!("cannot list the fetches of node {id}"), error.to_string()))
+        }
     }
 }
 

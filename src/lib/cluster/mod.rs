@@ -343,8 +343,13 @@ impl Cluster {
         ids: &[BrokerId],
         program: &Path,
     ) -> Result<(Vec<Stopped>, Readiness), ClusterError> {
+        let old = monitor::probe::old_nodes(&self.home, &self.state).await;
+        if let Some(id) = old.iter().find(|id| !ids.contains(id)) {
+            return Err(start::old_node_runs(&self.state, *id));
+        }
+        // No node can start until the old ones have stopped.
         let (living, down): (Vec<BrokerId>, Vec<BrokerId>) =
-            ids.iter().copied().partition(|id| self.is_alive(*id));
+            ids.iter().copied().partition(|id| self.is_alive(*id) || !old.is_empty());
         let mut readiness = Readiness::TakesRecords;
         if !down.is_empty() {
             readiness = self.start(&down, program).await?;

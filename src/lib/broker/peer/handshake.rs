@@ -13,13 +13,11 @@
 //! neither encrypted nor signed. With TLS, the handshake runs inside it.
 //!
 //! `Hello` and `Challenge` each carry a range of protocol versions, and the connection uses the
-//! highest that is in both. The proofs cover both ranges. A version 1 node ignores the tagged
-//! fields and requires `Hello::version` to be 1, so that field is the minimum.
+//! highest that is in both. The proofs cover both ranges. `Hello::version` is the minimum.
 //!
 //! | Version | Adds |
 //! |---|---|
-//! | 2 | Version ranges, `Verdict::authorizer`, the outcome `TLS_REQUIRED` |
-//! | 3 | The listener rejects late markers and forwarded requests from a connection that the dialer has replaced |
+//! | 3 | The oldest that is accepted |
 //! | 4 | A follower fetches past its synced records, and reports their end apart |
 
 use std::fmt;
@@ -40,8 +38,9 @@ use crate::protocol::codec::{DecodeError, Reader, Version, Wire, Writer, message
 use crate::types::{BrokerId, Uuid, WallMs, limits};
 
 const MAGIC: &str = "klog";
-/// The protocol versions that this build supports.
-const VERSIONS: RangeInclusive<i16> = 1..=4;
+/// The protocol versions that this build supports: those of the two previous releases, and its own.
+/// The text of [`HandshakeError::OldNode`] names the releases below the minimum.
+const VERSIONS: RangeInclusive<i16> = 3..=4;
 const NONCE_LEN: usize = 32;
 const ACCEPTED: i8 = 0;
 /// The rejection code for a connection that lacks TLS. It is numbered after the codes of
@@ -153,10 +152,10 @@ pub(crate) struct PeerInfo {
     pub cluster: Uuid,
     /// The negotiated protocol version.
     pub version: i16,
-    /// See [`AcceptOptions::authorizer`]. `None` in version 1.
-    pub authorizer: Option<String>,
-    /// The peer's clock. Releases before 0.1.2 do not send it.
-    pub time: Option<WallMs>,
+    /// See [`AcceptOptions::authorizer`].
+    pub authorizer: String,
+    /// The peer's clock.
+    pub time: WallMs,
 }
 
 /// The listener's handshake parameters beyond its [`HandshakeConfig`].
@@ -236,9 +235,12 @@ pub(crate) async fn initiate(
         return Err(tls_required());
     }
     if verdict.outcome != ACCEPTED {
-        return Err(HandshakeError::from_code(verdict.outcome)
-            .unwrap_or(HandshakeError::Version)
-            .into());
+        let reason = HandshakeError::from_code(verdict.outcome).unwrap_or(HandshakeError::Version);
+        if reason == HandshakeError::Version {
+            // The verdict does not say which side is too old, but the listener's range does.
+            negotiate(Some(to), listener.version_min..=listener.version_max)?;
+        }
+        return Err(reason.into());
     }
     config.secret.check(LISTENER, &hello, &challenge, &verdict.mac)?;
     if listener.from != to.get() {
@@ -246,22 +248,27 @@ pub(crate) async fn initiate(
     }
     check_cluster(config.cluster, listener.cluster)?;
 
-    let version = negotiate(listener.version_min, listener.version_max)?;
-    let authorizer = (version >= 2).then_some(verdict.authorizer);
-    let time = (listener.time_ms != 0).then_some(WallMs(listener.time_ms));
+    let version = negotiate(Some(to), listener.version_min..=listener.version_max)?;
     Ok(PeerInfo {
         incarnation: listener.incarnation,
         cluster: listener.cluster,
         version,
-        authorizer,
-        time,
+        authorizer: verdict.authorizer,
+        time: WallMs(listener.time_ms),
     })
 }
 
 /// Returns the highest version that both sides support. A bound that the peer did not send is 0.
-fn negotiate(peer_min: i16, peer_max: i16) -> Result<i16, HandshakeError> {
-    let version = peer_max.max(1).min(*VERSIONS.end());
-    (version >= peer_min.max(*VERSIONS.start())).then_some(version).ok_or(HandshakeError::Version)
+/// `peer` is `None` for a caller that is not a node.
+fn negotiate(peer: Option<BrokerId>, theirs: RangeInclusive<i16>) -> Result<i16, HandshakeError> {
+    if theirs.end() < VERSIONS.start() {
+        return Err(peer.map_or(HandshakeError::Version, HandshakeError::OldNode));
+    }
+    let version = *theirs.end().min(VERSIONS.end());
+    if version < *theirs.start() {
+        return Err(HandshakeError::Version);
+    }
+    Ok(version)
 }
 
 fn tls_required() -> PeerError {
@@ -341,7 +348,8 @@ fn check_hello(
     cluster: Uuid,
     dialer: &Hello,
 ) -> Result<AcceptedPeer, HandshakeError> {
-    negotiate(dialer.version, dialer.version_max)?;
+    let peer = BrokerId::new(dialer.from);
+    negotiate(peer, dialer.version..=dialer.version_max)?;
     let class = PeerConnectionClass::from_code(dialer.lane).ok_or(HandshakeError::Version)?;
     if dialer.to != me.get() {
         return Err(HandshakeError::Node);
@@ -350,7 +358,7 @@ fn check_hello(
         return Err(HandshakeError::Same);
     }
     check_cluster(cluster, dialer.cluster)?;
-    Ok(AcceptedPeer { peer: BrokerId::new(dialer.from), class, address: dialer.address.clone() })
+    Ok(AcceptedPeer { peer, class, address: dialer.address.clone() })
 }
 
 /// A node without a cluster id may join any cluster whose secret it has.
@@ -520,81 +528,103 @@ mod tests {
         }
     }
 
+    /// Node 1, which has these versions, dials this build. Returns the outcome in the verdict, and
+    /// the listener's result.
+    async fn accept_from(version: i16, version_max: i16) -> (i8, Result<AcceptedPeer, PeerError>) {
+        let (mut ours, mut theirs) = tokio::io::duplex(4096);
+        let listener = config(2, 7, "s");
+        let dialing = async {
+            let hello = encode(&Hello {
+                magic: MAGIC.to_owned(),
+                version,
+                version_max,
+                from: 1,
+                to: 2,
+                nonce: nonce(),
+                ..Hello::default()
+            });
+            send(&mut theirs, &hello).await.expect("sends");
+            let challenge = receive(&mut theirs).await.expect("a challenge");
+            let mac = listener.secret.proof(DIALER, &hello, &challenge);
+            send(&mut theirs, &encode(&Proof { mac })).await.expect("sends");
+            let verdict = receive(&mut theirs).await.expect("a verdict");
+            decode::<Verdict>(&verdict).expect("decodes").outcome
+        };
+        tokio::join!(dialing, accept(&mut ours, id(2), &listener, AcceptOptions::default()))
+    }
+
+    /// This build dials node 2, which has these versions and responds with `outcome`.
+    async fn initiate_to(
+        version_min: i16,
+        version_max: i16,
+        outcome: i8,
+    ) -> Result<PeerInfo, PeerError> {
+        let (mut ours, mut theirs) = tokio::io::duplex(4096);
+        let dialer = config(1, 7, "s");
+        let accepting = async {
+            let hello = receive(&mut theirs).await.expect("a hello");
+            let offered: Hello = decode(&hello).expect("decodes");
+            assert_eq!(offered.version..=offered.version_max, VERSIONS);
+            let challenge = encode(&Challenge {
+                from: 2,
+                nonce: nonce(),
+                version_min,
+                version_max,
+                ..Challenge::default()
+            });
+            send(&mut theirs, &challenge).await.expect("sends");
+            let mac = dialer.secret.proof(LISTENER, &hello, &challenge);
+            let verdict = Verdict { outcome, mac, ..Verdict::default() };
+            send(&mut theirs, &encode(&verdict)).await.expect("sends");
+        };
+        let dialing = initiate(&mut ours, id(2), PeerConnectionClass::Raft, &dialer);
+        tokio::join!(dialing, accepting).0
+    }
+
     #[tokio::test]
     async fn a_listener_accepts_any_overlapping_version_range() {
-        for (version, version_max, expected) in [
-            (1, 0, ACCEPTED),
-            (1, 9, ACCEPTED),
-            (2, 9, ACCEPTED),
+        for (min, max, expected) in [
+            (1, 3, ACCEPTED),
+            (1, 4, ACCEPTED),
+            (4, 9, ACCEPTED),
             (5, 9, HandshakeError::Version.code()),
         ] {
-            let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(2, 7, "s"));
-            let dialing = async {
-                let hello = encode(&Hello {
-                    magic: MAGIC.to_owned(),
-                    version,
-                    version_max,
-                    to: 2,
-                    nonce: nonce(),
-                    ..Hello::default()
-                });
-                send(&mut theirs, &hello).await.expect("sends");
-                let mac = door.secret.proof(
-                    DIALER,
-                    &hello,
-                    &receive(&mut theirs).await.expect("a challenge"),
-                );
-                send(&mut theirs, &encode(&Proof { mac })).await.expect("sends");
-                decode::<Verdict>(&receive(&mut theirs).await.expect("a verdict"))
-                    .expect("decodes")
-                    .outcome
-            };
-            let (outcome, admitted) =
-                tokio::join!(dialing, accept(&mut ours, id(2), &door, AcceptOptions::default()));
-            assert_eq!(
-                (outcome, admitted.is_ok()),
-                (expected, expected == ACCEPTED),
-                "{version}..={version_max}"
-            );
+            let (outcome, admitted) = accept_from(min, max).await;
+            assert_eq!(outcome, expected, "{min}..={max}");
+            assert_eq!(admitted.is_ok(), expected == ACCEPTED, "{min}..={max}");
         }
     }
 
     #[tokio::test]
     async fn a_dialer_uses_the_highest_common_version() {
-        for (version_min, version_max, expected) in
-            [(0, 0, Some(1)), (1, 2, Some(2)), (2, 9, Some(4)), (5, 9, None)]
+        for (min, max, expected) in
+            [(1, 3, Some(3)), (1, 4, Some(4)), (2, 9, Some(4)), (5, 9, None)]
         {
-            let ((mut ours, mut theirs), door) = (tokio::io::duplex(4096), config(1, 7, "s"));
-            let accepting = async {
-                let hello = receive(&mut theirs).await.expect("a hello");
-                assert_eq!(
-                    decode::<Hello>(&hello).expect("decodes").version,
-                    1,
-                    "the first release accepts no other value"
-                );
-                let challenge = encode(&Challenge {
-                    from: 2,
-                    nonce: nonce(),
-                    version_min,
-                    version_max,
-                    ..Challenge::default()
-                });
-                send(&mut theirs, &challenge).await.expect("sends");
-                let mac = door.secret.proof(LISTENER, &hello, &challenge);
-                send(&mut theirs, &encode(&Verdict { mac, ..Verdict::default() }))
-                    .await
-                    .expect("sends");
-            };
-            let (peer, ()) = tokio::join!(
-                initiate(&mut ours, id(2), PeerConnectionClass::Raft, &door),
-                accepting
-            );
-            assert_eq!(
-                peer.ok().map(|peer| peer.version),
-                expected,
-                "{version_min}..={version_max}"
-            );
+            let peer = initiate_to(min, max, ACCEPTED).await;
+            assert_eq!(peer.ok().map(|peer| peer.version), expected, "{min}..={max}");
         }
+    }
+
+    #[tokio::test]
+    async fn an_old_node_is_rejected_in_both_directions_with_the_step_to_take() {
+        let check = |error: PeerError, node: i32| {
+            let expected = HandshakeError::OldNode(id(node));
+            assert!(matches!(error, PeerError::Rejected(why) if why == expected), "{error:?}");
+            assert!(error.to_string().contains("upgrade it to 0.3.0"), "{error}");
+        };
+        let rejected = HandshakeError::Version.code();
+        // The first release sends no range, and the next two end theirs at version 2.
+        for (min, max) in [(0, 0), (1, 2)] {
+            let (outcome, admitted) = accept_from(1, max).await;
+            assert_eq!(outcome, rejected, "the old node must know the code");
+            check(admitted.expect_err("is too old"), 1);
+            for outcome in [rejected, ACCEPTED] {
+                check(initiate_to(min, max, outcome).await.expect_err("is too old"), 2);
+            }
+        }
+
+        let newer = initiate_to(5, 9, rejected).await;
+        assert!(matches!(newer, Err(PeerError::Rejected(HandshakeError::Version))), "{newer:?}");
     }
 
     #[test]

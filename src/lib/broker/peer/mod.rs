@@ -91,6 +91,13 @@ pub enum HandshakeError {
     /// The version ranges do not overlap.
     #[error("the nodes have no inter-broker protocol version in common; upgrade the older node")]
     Version,
+    /// The other node's versions are all below ours. It is sent as [`HandshakeError::Version`],
+    /// which that node knows.
+    #[error(
+        "node {0} runs klog 0.1.2 or earlier, which is too old for this release; upgrade it to \
+         0.3.0 first, or restart all nodes together with this release"
+    )]
+    OldNode(BrokerId),
 }
 
 impl HandshakeError {
@@ -100,7 +107,7 @@ impl HandshakeError {
             HandshakeError::Cluster => 2,
             HandshakeError::Node => 3,
             HandshakeError::Same => 4,
-            HandshakeError::Version => 5,
+            HandshakeError::Version | HandshakeError::OldNode(_) => 5,
         }
     }
 

@@ -93,6 +93,8 @@ pub(crate) enum Notice {
         if *why == HandshakeError::Cluster { TWO_CLUSTERS } else { "" }
     )]
     HandshakeRejected { id: BrokerId, address: String, why: HandshakeError },
+    #[error("rejected an inter-broker connection: {0}")]
+    CallerRejected(HandshakeError),
     #[error(
         "cannot establish TLS with node {id} at {address}: {why}; check inter.broker.tls.mode and \
          the certificates on both nodes"
@@ -208,7 +210,9 @@ impl Notice {
             Notice::Unregistered => (Level::ERROR, "unregistered"),
             Notice::MetadataStalled => (Level::ERROR, "metadata_stalled"),
             Notice::MetadataResumed => (Level::INFO, "metadata_resumed"),
-            Notice::HandshakeRejected { .. } => (Level::WARN, "peer_handshake_failed"),
+            Notice::HandshakeRejected { .. } | Notice::CallerRejected(_) => {
+                (Level::WARN, "peer_handshake_failed")
+            }
             Notice::PeerTls { .. } => (Level::WARN, "peer_tls_failed"),
             Notice::PeerTlsOptional { .. } => (Level::WARN, "peer_tls_optional"),
             Notice::AuthorizerMismatch { .. } => (Level::WARN, "authorizer_mismatch"),

@@ -182,31 +182,13 @@ async fn load_on_nodes(
             ),
             // It has just died, and reads the faults at its next start.
             Err(_) if !is_running(&node) => continue,
-            Err(error) => node_failed(context, node.id(), &error),
+            Err(error) => failed(context, error.to_string()),
         };
         outcome = outcome.and(Err(error));
     }
     outcome
 }
 
-/// A node closes the connection if it does not know an API.
-pub(in crate::cluster) fn node_failed(
-    context: String,
-    id: BrokerId,
-    error: &PeerError,
-) -> ClusterError {
-    match error {
-        PeerError::Ended => failed(
-            context,
-            format!(
-                "it closed the connection; if it runs an older klog, run 'klog cluster restart \
-                 {id}'"
-            ),
-        ),
-        error => failed(context, error.to_string()),
-    }
-}
-
-fn failed(context: String, reason: String) -> ClusterError {
+pub(in crate::cluster) fn failed(context: String, reason: String) -> ClusterError {
     ClusterError::Io { path: context.into(), source: io::Error::other(reason) }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::requests::{REQUEST_TIMEOUT, node_failed};
+use super::requests::{REQUEST_TIMEOUT, failed};
 use crate::broker::fault::FaultSpec;
 use crate::broker::peer::{PeerConnection, PeerError};
 use crate::cluster::monitor::probe;
@@ -81,7 +81,7 @@ impl RequestTrace {
             let id = node.id();
             let context = format!("cannot trace node {}", node.id());
             let connected = trace.connect(node).await;
-            let result = Ok(connected.map_err(|error| node_failed(context, id, &error))?);
+            let result = Ok(connected.map_err(|error| failed(context, error.to_string()))?);
             trace.polled.push(id);
             trace.polls.spawn(Box::pin(async move {
                 Poll { id, is_first: false, is_last: false, result }

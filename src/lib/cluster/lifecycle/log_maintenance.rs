@@ -191,9 +191,7 @@ async fn call(
     let reason = match response {
         Ok(MaintainLogsResponse { error_message: Some(message), .. }) => message,
         Ok(response) => return Ok((id, response)),
-        Err(error) => {
-            format!("{error}; if an older klog started the node, run 'klog cluster restart'")
-        }
+        Err(error) => error.to_string(),
     };
     Err(io_error_at(format!("node {id}").as_ref())(io::Error::other(reason)))
 }

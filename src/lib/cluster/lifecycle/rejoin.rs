@@ -32,7 +32,7 @@ impl Cluster {
     #[doc(hidden)]
     pub async fn open_clients(&self) -> OpenClients {
         let groups = self.reachable_groups().await;
-        // An older node does not report its connections.
+        // Without a report, every member counts as connected.
         let report = timeout(QUERY_TIMEOUT, consumer_fetches(&self.home, &self.state, None)).await;
         let connected = report.ok().and_then(Result::ok).map(|report| report.client_ids);
 

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::broker::peer::HandshakeError;
 use crate::cluster::monitor::probe::{self, NodeAddress};
 use crate::cluster::security::credentials;
 use crate::cluster::store::data_dir::{has_quorum, is_foreign, is_locked, is_opening_logs};
@@ -126,6 +127,12 @@ pub fn kill(processes: &[Process]) {
     }
 }
 
+/// Returns the error for starting a node that could not connect to the running node `old`.
+pub fn old_node_runs(state: &ClusterState, old: BrokerId) -> ClusterError {
+    let reason = HandshakeError::OldNode(old);
+    state.invalid(&format!("{reason}: run 'klog cluster restart' without --rolling or node ids"))
+}
+
 /// Binds the ports of these nodes and spawns them, saving the state before and after.
 /// [`wait_until_ready`] is the next step.
 pub async fn start(
@@ -137,6 +144,9 @@ pub async fn start(
 ) -> Result<Vec<StartedNode>, ClusterError> {
     let secret = home.secret()?;
     reject_empty_voter(state, ids)?;
+    if let Some(old) = probe::old_nodes(home, state).await.first() {
+        return Err(old_node_runs(state, *old));
+    }
     let bound = bind_ports(home, state, ids).await?;
     home.write(state)?;
     credentials::generate(home, state)?;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -22,7 +22,7 @@ use crate::broker::peer::{
 use crate::client::{
     ClientConfig, ClientError, Connection, Mechanism, Password, SecurityConfig, try_concurrently,
 };
-use crate::cluster::{ClusterState, Home, NodeState, Readiness, Topic};
+use crate::cluster::{ClusterState, Home, NodeState, Readiness, State, Topic};
 use crate::protocol::api::Request;
 use crate::protocol::api::k00_produce::{ProduceRequest, RequestPartitionData, RequestTopicData};
 use crate::protocol::api::k03_metadata::{
@@ -182,6 +182,24 @@ pub async fn connect_internal(
         secret,
     };
     PeerConnection::open(address, id, PeerConnectionClass::Control, &handshake, within).await
+}
+
+/// Returns the running nodes whose release is too old to share a cluster with this one.
+pub async fn old_nodes(home: &Home, state: &ClusterState) -> Vec<BrokerId> {
+    /// A node that does not respond must not delay the start of others for long.
+    const TIMEOUT: Duration = Duration::from_secs(1);
+    let Ok(Some(secret)) = home.read_secret() else { return Vec::new() };
+    let secret = secret.as_str();
+    let mut checks = Vec::new();
+    for node in state.nodes.iter().filter(|node| node.state() == State::Running) {
+        checks.push(async move {
+            match connect_internal(&node.internal_address(), node.id(), secret, TIMEOUT).await {
+                Err(PeerError::Rejected(peer::HandshakeError::OldNode(id))) => Some(id),
+                Ok(_) | Err(_) => None,
+            }
+        });
+    }
+    join_all(checks).await.into_iter().flatten().collect()
 }
 
 /// Connects as a client. Restores the generated user if it is rejected: nodes create it only in a
@@ -363,7 +381,7 @@ async fn fetch_brokers(node: &NodeAddress, secret: &str) -> Result<MetadataRespo
 }
 
 /// Returns the nodes that do not report a cordon, or `None` if one reports a full disk. A node that
-/// is too old for the request has neither.
+/// does not respond has neither.
 async fn uncordoned(nodes: &[NodeAddress], secret: &str) -> Option<Vec<NodeAddress>> {
     let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
     let mut found = Vec::new();

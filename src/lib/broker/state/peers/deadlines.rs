@@ -27,9 +27,6 @@ const PINGS_PER_TIMEOUT: u32 = 4;
 /// A request that was given up sooner was not slow. Its caller lost interest, for example after a
 /// controller change.
 const LOGGED_WAIT_MIN: Duration = Duration::from_millis(500);
-/// The first protocol version in which a listener fences replaced connections. See
-/// [`super::RequestOrder`].
-const FENCING_VERSION: i16 = 3;
 
 /// How long inter-broker connections may go without progress.
 #[derive(Clone, Copy, Debug)]
@@ -69,23 +66,11 @@ impl Deadlines {
     }
 }
 
-/// Returns whether a connection must be kept even if it is silent. Its peer is too old to reject a
-/// late request from a replaced connection, so only the order of the stream keeps that request from
-/// taking effect after later ones.
-pub(super) fn is_irreplaceable((_, class, api): LinkKey, connection: &PeerConnection) -> bool {
-    #[cfg(test)]
-    if PlantedBug::SilentConnectionKept.is_planted() {
-        return true;
-    }
-    let needs_order =
-        matches!((class, api), (PeerConnectionClass::Markers | PeerConnectionClass::Forward, None));
-    needs_order && connection.protocol_version < FENCING_VERSION
-}
-
 impl Peers {
     /// Closes a new connection, and logs that, if it ever stalls.
     pub(super) fn enforce_deadline(&self, key: LinkKey, connection: &PeerConnection) {
-        if is_irreplaceable(key, connection) {
+        #[cfg(test)]
+        if PlantedBug::SilentConnectionKept.is_planted() {
             return;
         }
         let notices = Arc::clone(&self.security.notices);
@@ -99,8 +84,12 @@ impl Peers {
     /// Retires a connection if a new request would wait behind one that has timed out. Returns
     /// whether it did.
     pub(super) fn retire_if_blocked(&self, key: LinkKey, connection: &PeerConnection) -> bool {
+        #[cfg(test)]
+        if PlantedBug::SilentConnectionKept.is_planted() {
+            return false;
+        }
         // A ping is given up sooner than a distant peer can respond.
-        if key.1 == PeerConnectionClass::Ping || is_irreplaceable(key, connection) {
+        if key.1 == PeerConnectionClass::Ping {
             return false;
         }
         let Some(waited) = connection.abandoned_request_age() else { return false };

@@ -325,9 +325,6 @@ impl Peers {
     /// Fails with [`PeerError::TimedOut`] if the connection makes no progress, which a slow link
     /// still does. A caller may give up sooner. In both cases the next request gets a new
     /// connection.
-    ///
-    /// A node closes the connection if it does not know the API, so an API that klog 0.1.0 lacks
-    /// must use `call_dedicated`.
     pub async fn call<R: Request>(
         &self,
         to: BrokerId,
@@ -338,8 +335,8 @@ impl Peers {
         self.call_on((to, class, None), version, request).await
     }
 
-    /// Like [`Peers::call`], on a connection that only this API uses. An older node closes it if it
-    /// does not know the API, and no other request is affected.
+    /// Like [`Peers::call`], on a connection that only this API uses. It waits behind no other
+    /// API. A node closes the connection if it does not know the API, so a new one belongs here too.
     pub(crate) async fn call_dedicated<R: Request>(
         &self,
         to: BrokerId,
@@ -395,14 +392,7 @@ impl Peers {
         request: &R,
     ) -> Result<R::Response, PeerError> {
         let connection = self.connection(key).await?;
-        let timeout = if deadlines::is_irreplaceable(key, &connection) {
-            self.deadlines.timeout(key)
-        } else {
-            Duration::MAX
-        };
-        tokio::time::timeout(timeout, connection.call(version, request))
-            .await
-            .map_err(|_| PeerError::TimedOut)?
+        connection.call(version, request).await
     }
 
     /// Returns a usable connection. The timeout includes the wait for the attempts of other
@@ -482,7 +472,7 @@ impl Peers {
             }
         }
 
-        self.clocks.set(to, info.time);
+        self.clocks.set(to, Some(info.time));
         if info.cluster != Uuid::ZERO {
             self.set_reach(|reach| {
                 let is_new = !reach.is_founded;

@@ -5,8 +5,7 @@
 //! forwarded request would undo a newer change.
 //!
 //! A node opens a connection only after the previous one of its class has completed the handshake,
-//! so the listener accepts them in that order. The rule needs nothing from the sender, and so also
-//! covers the requests of older releases.
+//! so the listener accepts them in that order. The rule needs nothing from the sender.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -12,7 +12,7 @@ use crate::broker::config::ServerConfig;
 use crate::broker::config::inter_broker::{TlsMode, key_requesting_tls};
 use crate::broker::config::listeners::inter_broker_settings;
 use crate::broker::peer::{
-    self, AcceptOptions, AcceptedPeer, FaultGate, HandshakeConfig, PeerConnection,
+    self, AcceptOptions, AcceptedPeer, FaultGate, HandshakeConfig, HandshakeError, PeerConnection,
     PeerConnectionClass, PeerError, PeerInfo,
 };
 use crate::broker::state::tls::{HANDSHAKE_RECORD, Tls};
@@ -132,16 +132,14 @@ impl PeerSecurity {
                     target: "klog::broker", node, peer, protocol_version, tls,
                     "connected to node"
                 );
-                if info.authorizer.as_ref().is_some_and(|theirs| *theirs != describe(None)) {
+                if info.authorizer != describe(None) {
                     self.authorizing_peer.get_or_init(|| id);
                 }
-                if let Some(theirs) =
-                    info.authorizer.clone().filter(|theirs| *theirs != self.authorizer)
-                {
+                if info.authorizer != self.authorizer {
                     self.notices.log_once(&Notice::AuthorizerMismatch {
                         id,
                         ours: self.authorizer.clone(),
-                        theirs,
+                        theirs: info.authorizer.clone(),
                     });
                 }
             }
@@ -189,7 +187,8 @@ impl PeerSecurity {
             && let Some(tls) = &self.tls
         {
             let mut stream = TlsAcceptor::from(tls.config(&self.notices)).accept(stream).await?;
-            let admitted = peer::accept(&mut stream, me, config, options).await?;
+            let admitted = peer::accept(&mut stream, me, config, options).await;
+            let admitted = admitted.inspect_err(|error| self.log_if_old_node(error))?;
             return Ok((admitted, Some(stream.into_inner().1)));
         }
 
@@ -198,8 +197,16 @@ impl PeerSecurity {
         // on this machine.
         options.operators_need_tls =
             options.nodes_need_tls && !stream.peer_addr()?.ip().to_canonical().is_loopback();
-        let admitted = peer::accept(stream, me, config, options).await?;
+        let admitted = peer::accept(stream, me, config, options).await;
+        let admitted = admitted.inspect_err(|error| self.log_if_old_node(error))?;
         Ok((admitted, None))
+    }
+
+    /// A dialer logs why it was rejected, but an old one cannot name the release to upgrade to.
+    fn log_if_old_node(&self, error: &PeerError) {
+        if let PeerError::Rejected(why @ HandshakeError::OldNode(_)) = error {
+            self.notices.log_once(&Notice::CallerRejected(*why));
+        }
     }
 }
 
