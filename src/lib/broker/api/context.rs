@@ -147,8 +147,8 @@ impl Context {
         if let Some(address) = broker.listeners.get(&self.listener.name) {
             return Some(address.clone());
         }
-        // If both nodes have a single listener, the names need not match. An older node registers
-        // no names, and its listener corresponds to the first one here.
+        // If both nodes have a single listener, the names need not match. A stored registration
+        // of an early release has no names, and its listener corresponds to the first one here.
         let has_no_choice = match broker.listeners.len() {
             0 => self.node.listeners.first().is_some_and(|first| first.name == self.listener.name),
             count => count == 1 && self.node.listeners.len() == 1,

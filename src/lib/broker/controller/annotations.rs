@@ -1,9 +1,9 @@
-//! Cluster state that klog 0.1.0 and 0.1.1 do not know: for example deleted topics, replica limits
-//! and explicit quorum roles.
+//! Cluster state without a record type of its own: for example deleted topics, replica limits and
+//! explicit quorum roles.
 //!
-//! Those versions stop at an unknown record type, and drop unknown fields from their snapshots.
-//! This state is therefore stored as configs of a reserved broker id, which they keep and never
-//! show. Clients cannot set these keys, because unknown config keys are rejected.
+//! A node stops at an unknown record type, and drops unknown fields from its snapshots. This state
+//! is therefore stored as configs of a reserved broker id, which a node of an earlier release keeps
+//! and never shows. Clients cannot set these keys, because unknown config keys are rejected.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -169,8 +169,7 @@ impl Annotation {
 pub(crate) struct Annotations {
     /// The most recently deleted topics, oldest first.
     pub deleted_topics: Vector<(TopicId, TopicName)>,
-    /// How many replicas fit on each broker. A broker that runs an older version of klog has no
-    /// limit.
+    /// How many replicas fit on each broker. A broker has no limit until it reports one.
     pub replica_limits: BTreeMap<BrokerId, usize>,
     /// Whether its static config cordons a broker, for those where it ever has. A dynamic config
     /// overrides it.

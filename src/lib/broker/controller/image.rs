@@ -38,8 +38,8 @@ pub struct Broker {
     /// The advertised host and port of the first listener. If `None`, each client is given the
     /// address that it connected to.
     pub advertised: Option<(String, u16)>,
-    /// The advertised address of each listener, by name. Empty for a standalone broker and for
-    /// older versions of klog.
+    /// The advertised address of each listener, by name. Empty for a standalone broker and in
+    /// the stored registrations of early releases.
     pub listeners: BTreeMap<String, (String, u16)>,
     /// The host and port for inter-broker traffic. `None` for a standalone broker.
     pub internal: Option<(String, u16)>,
@@ -48,8 +48,8 @@ pub struct Broker {
     /// The broker's static `min.insync.replicas`, at least 1. `None` if its version of klog does
     /// not report it.
     pub min_in_sync: Option<u32>,
-    /// Whether its static config leaves `min.insync.replicas` to the replication factor. klog 0.1
-    /// ignores this, and assumes `min_in_sync`, which is then the lowest default.
+    /// Whether its static config leaves `min.insync.replicas` to the replication factor.
+    /// `min_in_sync` is then the lowest default.
     pub has_default_min_isr: bool,
 }
 

@@ -58,7 +58,7 @@ pub struct Survey {
     pub reports: LogReports,
 }
 
-/// A candidate has no entry if it runs but has not reported, as klog 0.1.2 and earlier never do.
+/// A candidate has no entry if it runs but has not reported.
 pub type LogReports = BTreeMap<BrokerId, LogReport>;
 
 /// The state of a candidate's log.

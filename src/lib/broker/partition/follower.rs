@@ -174,16 +174,10 @@ impl<O: Observer> Driver<O> {
             compaction_reach: log.compaction_reach(self.replica.high_watermark()),
         };
         let action = self.replica.handle_fetch_response(request, local, summarize(response, log));
-        let (FollowerAction::Append, LeaderFetchResult::Records { batches, .. }) =
-            (action, response)
+        let (FollowerAction::Append, LeaderFetchResult::Records { .. }, Some(leader)) =
+            (action, response, compaction)
         else {
             return Ok(action);
-        };
-
-        let leader = match compaction {
-            Some(leader) => leader,
-            None if log.config().topic.compact => LeaderCompaction::from_gaps(end, batches),
-            None => return Ok(action),
         };
         self.check_removal_offset(request.leader_epoch, leader)
     }

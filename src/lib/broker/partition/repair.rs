@@ -37,8 +37,8 @@ impl<O: Observer> Driver<O> {
     }
 
     /// Returns whether replication is paused, because a fetch would bring this damaged replica back
-    /// into the ISR. A replica that is still in the ISR keeps fetching: the controller may be too
-    /// old to accept its request to leave, and producers would wait for it.
+    /// into the ISR. A replica that is still in the ISR keeps fetching: there may be no
+    /// controller to accept its request to leave, and producers would wait for it.
     pub(super) fn is_paused_for_repair(&self) -> bool {
         !self.replica.is_in_sync()
             && self
@@ -69,7 +69,6 @@ impl<O: Observer> Driver<O> {
             (Some(RepairError::Io(error)), Some(_)) if is_disk_full(error) => {
                 RepairStage::Postponed
             }
-            (Some(RepairError::OutdatedPeers), Some(_)) => RepairStage::Postponed,
             (None | Some(RepairError::Io(_)), _) | (_, None) => RepairStage::Fetching,
             (_, Some(RepairStage::Fetching)) if !unavailable.is_disjoint(&assignment.isr) => {
                 RepairStage::Fetching

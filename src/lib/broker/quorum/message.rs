@@ -20,8 +20,8 @@ use crate::types::BrokerId;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Message {
     inner: Box<eraftpb::Message>,
-    /// The term history of a leader or candidate. Empty if the sender is an older klog without term
-    /// ids.
+    /// The term history of a leader or candidate. Empty if a leader was deposed between creating
+    /// the message and sending it.
     pub(super) history: History,
     /// Whether the sender is a leader that has committed an entry of its own term.
     pub(super) has_committed: bool,
@@ -30,7 +30,7 @@ pub struct Message {
     /// The cluster's initial voters, if the message carries the first entries of the log and the
     /// sender still knows those voters.
     pub(super) founders: Vec<i32>,
-    /// A leader's voters. `None` if the sender is klog 0.1.2 or earlier.
+    /// A leader's voters. They accompany its history.
     pub(super) voter_set: Option<VoterSet>,
     /// The leader itself, and the members that have responded to it recently.
     pub(super) followers: BTreeSet<BrokerId>,

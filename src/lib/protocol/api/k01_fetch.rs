@@ -107,8 +107,8 @@ message! {
 /// The `replica_id` of a read for repair, on the inter-broker listener. It is Kafka's id for a
 /// debugging consumer.
 pub(crate) const REPAIR_REPLICA_ID: i32 = -2;
-/// The `last_stable_offset` of a response to such a read, from a broker that has verified the
-/// batches.
+/// The `last_stable_offset` of a response to such a read. Without it, klog 0.2.0 and 0.3.0 do not
+/// trust a gap in the batches.
 pub(crate) const VERIFIED_READ: i64 = -2;
 
 impl RequestPartition {

@@ -29,7 +29,7 @@ message! {
     /// | 0 or more | The broker shut down cleanly in this epoch |
     /// | -1 | The logs may have lost their tails. Those in `short` are known to lack committed records |
     /// | -2 | The broker has no logs |
-    /// | -3 | The logs in `short` are empty. Only klog 0.1 sends this, and it changes nothing |
+    /// | -3 | The logs in `short` are empty. Only klog 0.1.3 sends this, and it changes nothing |
     Register {
         broker: i32 => 0..,
         incarnation: Uuid => 0..,

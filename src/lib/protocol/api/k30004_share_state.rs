@@ -1,6 +1,5 @@
 //! Key 30004, ShareState: a partition leader loads and stores share-partition state at the group
-//! coordinator, and the coordinator reports that state to a leader. Inter-broker only. klog 0.1.1
-//! ignores the tagged fields, and drops them from the state that it stores.
+//! coordinator, and the coordinator reports that state to a leader. Inter-broker only.
 
 use crate::protocol::codec::message;
 use crate::types::Uuid;
@@ -12,7 +11,8 @@ message! {
         reports: Vec<StateReport> => 0..; tag 0,
     }
     /// Stores `state`. If that is null, loads the state under a new state epoch, which fences all
-    /// earlier writers.
+    /// earlier writers. `supports_dead_letters` is always set, because a coordinator of klog 0.2.0
+    /// or 0.3.0 requires it.
     StateOperation {
         group_id: String => 0..,
         topic_id: Uuid => 0..,

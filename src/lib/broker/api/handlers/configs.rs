@@ -7,7 +7,6 @@ use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::controller::{Command, ConfigChange, ConfigUpdate, Operation, Reply, Resource};
 use crate::broker::to_wire;
-use crate::config::share::DEAD_LETTER_TOPIC;
 use crate::config::{ConfigLayer, Entry, Kind, Layers, Scope, Settings, cordon, keys};
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
@@ -154,8 +153,6 @@ pub async fn alter(
     let mut results = Vec::new();
     let mut changes = Vec::new();
     let mut sent = Vec::new();
-    // The other brokers are queried at most once per request.
-    let mut older_broker = None;
     for ResourceChange { resource_type, resource_name, change } in requested {
         let change = match validate_change(cx, resource_type, &resource_name, change) {
             Ok(change) => change,
@@ -164,18 +161,6 @@ pub async fn alter(
                 continue;
             }
         };
-
-        if sets_dead_letter_topic(&change.change) {
-            if older_broker.is_none() {
-                older_broker = Some(cx.node.share_service.broker_without_dead_letters().await);
-            }
-            // As both coordinator and leader, that broker would archive records without dead
-            // letters, and no other could prevent it.
-            if let Some(Some(id)) = older_broker {
-                results.push((resource_type, resource_name, Err(dead_letters_unsupported(id))));
-                continue;
-            }
-        }
 
         sent.push((change.resource.clone(), (resource_type, resource_name)));
         changes.push(change);
@@ -227,14 +212,6 @@ fn validate_change(
     Ok(ConfigChange { resource, change })
 }
 
-fn dead_letters_unsupported(id: BrokerId) -> Failure {
-    let message = format!(
-        "Broker {id} does not support dead-letter topics. Upgrade it before you set \
-         {DEAD_LETTER_TOPIC}."
-    );
-    (ErrorCode::InvalidConfig, message)
-}
-
 /// Checks `cordoned.log.dirs` among the new `values` of a resource, if that is this broker. No
 /// other node knows its directory.
 pub fn check_cordon<'a>(
@@ -264,18 +241,5 @@ fn added_values(change: &ConfigUpdate) -> Vec<(&String, &Option<String>)> {
             added.collect()
         }
         ConfigUpdate::All(pairs) => pairs.iter().map(|(name, value)| (name, value)).collect(),
-    }
-}
-
-fn sets_dead_letter_topic(change: &ConfigUpdate) -> bool {
-    let sets = |name: &str, value: Option<&str>| {
-        name == DEAD_LETTER_TOPIC && value.is_some_and(|value| !value.trim().is_empty())
-    };
-    match change {
-        ConfigUpdate::Each(operations) => operations.iter().any(|(name, operation)| {
-            let Operation::Set(value) = operation else { return false };
-            sets(name, value.as_deref())
-        }),
-        ConfigUpdate::All(pairs) => pairs.iter().any(|(name, value)| sets(name, value.as_deref())),
     }
 }

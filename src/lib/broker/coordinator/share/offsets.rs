@@ -20,20 +20,7 @@ impl ShareGroups {
         env: &mut dyn Environment,
         operation: StateOperation,
     ) -> Result<Option<PartitionState>, ShareError> {
-        let StateOperation {
-            group_id,
-            topic_id,
-            partition,
-            leader_epoch,
-            state,
-            supports_dead_letters,
-        } = operation;
-        if !supports_dead_letters && env.config(&group_id).has_dead_letter_topic {
-            // This leader would archive records without writing dead letters. It retries until it
-            // is upgraded or replaced.
-            return Err(ShareError::Unavailable);
-        }
-
+        let StateOperation { group_id, topic_id, partition, leader_epoch, state, .. } = operation;
         let partition = (topic_id, partition);
         match state {
             Some(state) => {

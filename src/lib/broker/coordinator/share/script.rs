@@ -49,8 +49,6 @@ struct TestEnvironment {
     config: ShareConfig,
     topics: BTreeMap<String, usize>,
     is_log_broken: bool,
-    /// Whether the partition's leader is a release without dead-letter topics.
-    is_leader_old: bool,
     log: Vec<(Bytes, Option<Bytes>)>,
 }
 
@@ -73,7 +71,6 @@ impl World {
             ["set", "deliveries", n] => self.env.config.deliveries_max = number(n),
             ["set", "locks", n] => self.env.config.locks_max = number(n),
             ["set", "dead-letters", state] => self.env.config.has_dead_letter_topic = state == "on",
-            ["set", "leader", release] => self.env.is_leader_old = release == "old",
             ["set", "members", n] => self.env.config.members_max = number(n),
             ["set", "log", state] => self.env.is_log_broken = state == "broken",
             ["topic", name, count] => _ = self.env.topics.insert(name.to_owned(), number(count)),
@@ -161,14 +158,13 @@ impl World {
     fn at_coordinator(&mut self, words: &[&str]) -> Result<String, ShareError> {
         let World { env, groups, partition, .. } = self;
         let topic_id = topic_id("t");
-        let supports_dead_letters = !env.is_leader_old;
         let operation = |epoch, state| StateOperation {
             group_id: "g".into(),
             topic_id,
             partition: 0,
             leader_epoch: number(epoch),
             state,
-            supports_dead_letters,
+            supports_dead_letters: true,
         };
         match *words {
             ["heartbeat", member, epoch, ref topics @ ..] => {

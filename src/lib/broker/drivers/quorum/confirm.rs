@@ -59,8 +59,7 @@ impl ControllerClient {
         if controller == self.metadata.node_id() {
             return self.decide_locally(Command::Confirm).await.ok().map(|done| done.index);
         }
-        // A controller of klog 0.1 sees only `who_leads`, and responds with index 0.
-        let request = ControlRequest { who_leads: true, confirm: true, ..Default::default() };
+        let request = ControlRequest { confirm: true, ..Default::default() };
         let call = self.peers.call(controller, PeerConnectionClass::Control, 0, &request);
         let response = call.await.ok()?;
         (response.outcome == DONE).then(|| index_of(&response))

@@ -21,8 +21,9 @@ use super::controller_request::{BrokerHeartbeat, CommandResult, Intent};
 
 /// The value of `clean_epoch` for [`LogCondition::Gone`].
 const LOGS_GONE: i64 = -2;
-/// The value of `clean_epoch` with which klog 0.1 lists its empty logs in `short`. They need not
-/// have lost anything.
+/// The value of `clean_epoch` with which klog 0.1.3 lists its empty logs in `short`. They need not
+/// have lost anything, so they must not count as short. The handshake cannot reject that release,
+/// which has the protocol version of 0.2.0.
 const LOGS_BARE: i64 = -3;
 
 /// A decoded Control request.

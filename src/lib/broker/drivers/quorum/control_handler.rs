@@ -16,6 +16,7 @@ pub async fn handle_control(
     peer: BrokerId,
     request: ControlRequest,
 ) -> Option<ControlResponse> {
+    // klog 0.2.0 and 0.3.0 set both fields for a confirmation.
     if request.who_leads && !request.confirm {
         return Some(ControlResponse {
             leader: client.controller_id().map_or(-1, BrokerId::get),

@@ -144,11 +144,6 @@ pub struct QuorumParts {
     controller: mpsc::Receiver<ControllerRequest>,
 }
 
-// Users of earlier klog releases may rely on these auto traits. Only the async locks lack them,
-// and a panic cannot leave their data inconsistent.
-impl std::panic::UnwindSafe for QuorumHandle {}
-impl std::panic::RefUnwindSafe for QuorumHandle {}
-
 impl QuorumHandle {
     /// Opens the quorum's files in the data directory `data`. Starts no thread.
     pub fn open(

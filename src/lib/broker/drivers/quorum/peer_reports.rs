@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::broker::peer::PeerError;
 use crate::broker::quorum::{QuorumReport, ReportOrigin};
 use crate::broker::state::peers::{IncomingPeer, Peers};
 use crate::host;
@@ -102,14 +101,9 @@ async fn request_report(
     let request = peers.call_any_cluster(peer, address, &QuorumReportRequest {});
     let (peer_cluster, response) = match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
         Ok(Ok(received)) => received,
-        failed => {
+        Ok(Err(_)) | Err(_) => {
             forget(quorum, peer).await;
-            // An older klog closes the connection, because it does not know the request.
-            return if matches!(failed, Ok(Err(PeerError::Ended))) {
-                Outcome::Settled
-            } else {
-                Outcome::Repeat
-            };
+            return Outcome::Repeat;
         }
     };
 

@@ -26,8 +26,7 @@ pub(super) fn replica_limit() -> usize {
 }
 
 impl ControllerClient {
-    /// Retries until the controller has the report. Returns at once if there is nothing new, or if
-    /// the controller is too old for it.
+    /// Retries until the controller has the report. Returns at once if there is nothing new.
     pub(super) async fn report(&self, logs: Vec<LogEpoch>) {
         let me = self.metadata.node_id();
         let request = BrokerReportRequest { logs, ..self.report_request() };
@@ -35,11 +34,6 @@ impl ControllerClient {
             || self.replica_limit_of(me) != Some(replica_limit())
             || self.has_static_cordon(me) != request.is_cordoned
         {
-            // A controller that supports this API records its own limit with its first change.
-            let is_too_old = |id: BrokerId| id != me && self.replica_limit_of(id).is_none();
-            if self.controller_id().is_some_and(is_too_old) {
-                return;
-            }
             let response = self.send_report(&request).await;
             if response.is_some_and(|response| response.error_code == 0) {
                 return;
@@ -80,8 +74,7 @@ impl ControllerClient {
         tokio::time::timeout(TIMEOUT, call).await.ok()?.ok()
     }
 
-    /// Reports the replica limit and the cordon whenever the metadata lacks them, as it does when
-    /// the first upgraded node becomes the controller.
+    /// Reports the replica limit and the cordon whenever the metadata lacks them.
     pub(super) async fn keep_limit_reported(&self) {
         let mut updates = self.metadata.watch();
         while updates.changed().await.is_ok() {

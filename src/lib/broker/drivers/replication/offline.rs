@@ -29,7 +29,7 @@ impl Replicator {
             drop(image);
             if !changes.is_empty() {
                 let results = self.controller.alter_partitions(changes).await.unwrap_or_default();
-                // There may be no controller, or one that is too old to accept a resignation.
+                // There may be no controller.
                 if !results.iter().any(|result| result.outcome.is_ok()) {
                     tokio::time::sleep(backoff::OUTAGE).await;
                     continue;

@@ -16,7 +16,7 @@ use crate::broker::storage::partition::{Partition, PartitionSet};
 use crate::broker::storage::partitions::Partitions;
 use crate::broker::telemetry::notices::{FileOperation, Notice};
 use crate::host::JoinSet;
-use crate::protocol::api::k01_fetch::{FetchRequest, VERIFIED_READ};
+use crate::protocol::api::k01_fetch::FetchRequest;
 use crate::protocol::error::ErrorCode;
 use crate::types::{BrokerId, Clock as _, Offset};
 
@@ -153,8 +153,7 @@ impl Replicator {
         job.await
     }
 
-    /// Reads from any replica, which verifies the batches first. An older broker serves the request
-    /// like a consumer's.
+    /// Reads from any replica, which verifies the batches first.
     pub(super) async fn read_from_peer(
         &self,
         partition: &Partition,
@@ -165,13 +164,7 @@ impl Replicator {
         let response = self.peers.call_replica(peer, FETCH_VERSION, &request).await.ok()?;
         let read = response.responses.into_iter().next()?.partitions.into_iter().next()?;
         let batches = read.records.bytes().cloned().unwrap_or_default();
-        match ErrorCode::from(read.error_code) {
-            ErrorCode::None if read.last_stable_offset == VERIFIED_READ => {
-                Some(PeerRead::Verified(batches))
-            }
-            ErrorCode::None | ErrorCode::OffsetOutOfRange => Some(PeerRead::Unverified(batches)),
-            _ => None,
-        }
+        (read.error_code == ErrorCode::None.code()).then_some(PeerRead::Verified(batches))
     }
 
     /// Logs and counts how the partition's damaged files differ from the `known` ones. Returns

@@ -62,26 +62,6 @@ impl ShareService {
         }
     }
 
-    /// Returns a running broker that has share groups but no dead-letter topics. Such a broker
-    /// responds to a report without a count.
-    pub async fn broker_without_dead_letters(&self) -> Option<BrokerId> {
-        let metadata = &self.groups.runtime.metadata;
-        let others: Vec<BrokerId> = metadata
-            .image()
-            .brokers()
-            .map(|broker| broker.id)
-            .filter(|id| *id != metadata.node_id())
-            .collect();
-        let request =
-            ShareStateRequest { operations: Vec::new(), reports: vec![StateReport::default()] };
-        let calls: Vec<_> = others.iter().map(|id| self.call(*id, 0, &request)).collect();
-        let responses = join_all(calls).await;
-        let position = responses.iter().position(|response| {
-            response.as_ref().is_some_and(|response| response.empty_counts.is_empty())
-        })?;
-        others.get(position).copied()
-    }
-
     /// Serves reports at the leader, and returns the number of empty offsets for each.
     pub(super) async fn handle_reports(self: &Arc<Self>, reports: Vec<StateReport>) -> Vec<i64> {
         if reports.is_empty() {
@@ -123,7 +103,7 @@ impl ShareService {
         Some(LedPartition { partition, epoch })
     }
 
-    /// Returns the counts of the leaders that respond. klog 0.1.1 returns none.
+    /// Returns the counts of the leaders that respond.
     async fn send_reports(self: &Arc<Self>, reports: Vec<StateReport>) -> Vec<(PartitionId, i64)> {
         let image = self.groups.runtime.metadata.image();
         let mut requests = Vec::<(BrokerId, Vec<StateReport>)>::new();

@@ -50,8 +50,7 @@ pub(crate) enum RepairStage {
     /// An in-sync replica may have one. This replica stays out of the ISR.
     #[default]
     Fetching,
-    /// The repair needs disk space or an upgraded peer. This replica replicates again, but does not
-    /// lead.
+    /// The repair needs disk space. This replica replicates again, but does not lead.
     Postponed,
     /// No in-sync replica has one. This replica replicates again, so that the rest of the partition
     /// stays available.

@@ -25,8 +25,6 @@ use crate::types::Offset;
 pub(crate) enum PeerRead {
     /// The replica's batches from that offset on; none if it lacks the offset.
     Verified(Bytes),
-    /// The same from a broker that does not detect damage, so an offset gap proves nothing.
-    Unverified(Bytes),
     /// It did not respond, or cannot tell yet.
     Unavailable,
 }
@@ -74,7 +72,6 @@ pub(in crate::broker::log) struct Refetcher<'a, 'b> {
     /// The peer that supplied batches last. It is tried first, so that a compacted log comes from
     /// one replica.
     current: Option<usize>,
-    has_outdated_peer: bool,
 }
 
 impl<'a, 'b> Refetcher<'a, 'b> {
@@ -82,7 +79,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
         job: &'a RepairJob,
         peers: &'a mut [RepairSource<'b>],
     ) -> Refetcher<'a, 'b> {
-        Refetcher { job, peers, current: None, has_outdated_peer: false }
+        Refetcher { job, peers, current: None }
     }
 
     /// The segment's offsets from the log start on.
@@ -99,11 +96,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
     pub(in crate::broker::log) fn probe(&mut self, old: &OldSegment) -> Result<(), RepairError> {
         for hole in self.holes(old) {
             if self.fetch(old, hole.start)?.is_none() {
-                return Err(if self.has_outdated_peer {
-                    RepairError::OutdatedPeers
-                } else {
-                    RepairError::NoCopy(hole.start)
-                });
+                return Err(RepairError::NoCopy(hole.start));
             }
         }
         Ok(())
@@ -204,19 +197,14 @@ impl<'a, 'b> Refetcher<'a, 'b> {
 
             let peer = &mut self.peers[i];
             let read = if peer.is_unavailable { PeerRead::Unavailable } else { (peer.read)(from) };
-            let (bytes, is_verified) = match read {
-                PeerRead::Verified(bytes) => (bytes, true),
-                PeerRead::Unverified(bytes) if !self.job.is_whole_log => (bytes, false),
-                read @ (PeerRead::Unverified(_) | PeerRead::Unavailable) => {
-                    self.has_outdated_peer |= matches!(read, PeerRead::Unverified(_));
-                    peer.is_unavailable = true;
-                    if self.job.is_whole_log && self.current == Some(i) {
-                        return Err(io::Error::other(
-                            "the replica that supplied the records stopped responding",
-                        ));
-                    }
-                    continue;
+            let PeerRead::Verified(bytes) = read else {
+                peer.is_unavailable = true;
+                if self.job.is_whole_log && self.current == Some(i) {
+                    return Err(io::Error::other(
+                        "the replica that supplied the records stopped responding",
+                    ));
                 }
+                continue;
             };
 
             let Some(supply) = self.accept(old, from, &bytes) else { continue };
@@ -224,9 +212,7 @@ impl<'a, 'b> Refetcher<'a, 'b> {
                 self.current = Some(i);
                 return Ok(Some(supply));
             }
-            if is_verified {
-                after_gap.push(supply);
-            }
+            after_gap.push(supply);
         }
 
         if self.peers.iter().any(RepairSource::is_unavailable) {

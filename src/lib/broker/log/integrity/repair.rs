@@ -42,8 +42,6 @@ const QUARANTINED_MAX: usize = 4;
 pub(crate) enum RepairError {
     #[error("no replica supplied offset {0}")]
     NoCopy(Offset),
-    #[error("a compacted partition is repaired only from an upgraded broker")]
-    OutdatedPeers,
     #[error(transparent)]
     Io(#[from] io::Error),
 }

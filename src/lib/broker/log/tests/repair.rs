@@ -308,25 +308,16 @@ fn without_a_good_copy_only_the_damaged_batch_is_unreadable() {
 }
 
 #[test]
-fn diverged_peer_and_an_unverified_gap_are_no_good_copy() {
+fn diverged_peer_is_no_good_copy() {
     let mut own = Replica::filled("delete", 1).with_bad_batch(40);
     let good = Replica::filled("delete", 1);
     let mut diverged = Replica::empty("delete");
     (0..70).for_each(|key| put(&mut diverged.log, key, b"epoch 0", NOW.0));
-    let released = |skipped: i64| {
-        let log = &good.log;
-        RepairSource::new(move |from| {
-            let slice = log
-                .read(if from.get() == skipped { from.next() } else { from }, 1, log.end(), true)
-                .expect("reads");
-            PeerRead::Unverified(slice.expect("exists").to_vec().expect("reads").into())
-        })
-    };
     assert!(matches!(
-        repair(&mut own.log, &mut [source(&diverged.log), released(40)]),
+        repair(&mut own.log, &mut [source(&diverged.log)]),
         Err(RepairError::NoCopy(_))
     ));
-    repair(&mut own.log, &mut [source(&diverged.log), released(-1)]).expect("repairs");
+    repair(&mut own.log, &mut [source(&diverged.log), source(&good.log)]).expect("repairs");
     assert_eq!(stored(&own.log), stored(&good.log));
 }
 
@@ -507,7 +498,7 @@ fn damaged_commit_marker_does_not_abort_its_transaction() {
 }
 
 #[test]
-fn compacted_log_waits_for_an_upgraded_in_sync_replica() {
+fn compacted_log_waits_for_an_in_sync_replica() {
     let mut own = Replica::filled("compact", 1).with_bad_batch(3);
     let stale = Replica::filled("compact", 1);
     let mut attempt = |read: PeerRead| {
@@ -517,6 +508,5 @@ fn compacted_log_waits_for_an_upgraded_in_sync_replica() {
         )
     };
     assert!(matches!(attempt(PeerRead::Unavailable), Err(RepairError::NoCopy(_))));
-    assert!(matches!(attempt(PeerRead::Unverified(Bytes::new())), Err(RepairError::OutdatedPeers)));
     attempt(PeerRead::Verified(Bytes::new())).expect("only the stale replica has it");
 }

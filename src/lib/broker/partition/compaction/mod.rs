@@ -17,7 +17,6 @@
 use std::collections::BTreeMap;
 
 use crate::broker::log::{CompactJob, Compacted, Log, LogError, RemovalBounds};
-use crate::protocol::records::split_batches;
 use crate::types::{BrokerId, LeaderEpoch, Offset, WallMs};
 
 #[cfg(test)]
@@ -79,30 +78,6 @@ impl CompactionReport {
         CompactionReport {
             cleaned_to: log.cleaned_to().max(log.start()),
             blocked_to: log.removal_blocked_to(),
-        }
-    }
-}
-
-impl LeaderCompaction {
-    /// Stands in for a leader that reports nothing, such as klog 0.1.1. Any offset that its batches
-    /// skip may have been a tombstone.
-    pub(super) fn from_gaps(from: Offset, batches: &[u8]) -> LeaderCompaction {
-        let mut next = from.get();
-        let mut gaps_end = 0;
-        for batch in split_batches(batches).map_while(Result::ok) {
-            let header = batch.header();
-            let end = header.last_offset().saturating_add(1);
-            if header.records_count <= header.last_offset_delta {
-                gaps_end = end;
-            } else if header.base_offset > next {
-                gaps_end = header.base_offset;
-            }
-            next = end;
-        }
-        LeaderCompaction {
-            removal_offset: Offset::new(gaps_end).unwrap_or_default(),
-            is_clean: false,
-            must_compact: false,
         }
     }
 }

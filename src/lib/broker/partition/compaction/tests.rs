@@ -118,8 +118,6 @@ fn a_follower_rebuilds_only_if_it_may_have_missed_a_tombstone_or_marker() {
             false,
             Some(0),
         ),
-        ("an older leader skips no offset", None, plain, None, 1, false, Some(2)),
-        ("an older leader skips offsets", None, plain, None, 50, false, Some(0)),
     ] {
         let dir = tempfile::tempdir().expect("a directory");
         assert_eq!(
@@ -144,14 +142,10 @@ fn a_follower_rebuilds_only_if_it_may_have_missed_a_tombstone_or_marker() {
 
 #[test]
 fn the_removal_offset_is_stored_before_records_below_it() {
-    for (compaction, removal_offset) in [(leader(100, true), 100), (None, 7)] {
-        let dir = tempfile::tempdir().expect("a directory");
-        receive(&mut start(dir.path(), 0, false), compaction, 7, Attributes::default());
-        assert_eq!(
-            start(dir.path(), 0, false).log().expect("open").removal_bounds().removal_offset,
-            offset(removal_offset)
-        );
-    }
+    let dir = tempfile::tempdir().expect("a directory");
+    receive(&mut start(dir.path(), 0, false), leader(100, true), 7, Attributes::default());
+    let restarted = start(dir.path(), 0, false);
+    assert_eq!(restarted.log().expect("open").removal_bounds().removal_offset, offset(100));
 }
 
 #[test]

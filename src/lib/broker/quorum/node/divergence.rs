@@ -76,20 +76,18 @@ impl<D: Disk> Quorum<D> {
             return true;
         }
 
-        // A conflict proves a divergence only if the leader has committed an entry. Otherwise it
-        // may be a leader that was deposed without this node's knowledge.
-        let is_proven = if message.history.terms().is_empty() {
-            let Some(index) = self.first_conflict(message) else { return true };
-            index <= message.inner().commit
-                || message.inner().get_msg_type() == MessageType::MsgSnapshot
-        } else if self.conflicts_with(&message.history) {
-            message.has_committed
-        } else {
+        // The sender was deposed before it sent this, so a conflict proves nothing.
+        if message.history.terms().is_empty() {
+            return !self.names_conflicting_entry(message);
+        }
+        if !self.conflicts_with(&message.history) {
             self.node.mut_store().set_history(message.history.clone());
             return true;
-        };
+        }
 
-        if is_proven {
+        // A conflict proves a divergence only if the leader has committed an entry. Otherwise it
+        // may be a leader that was deposed without this node's knowledge.
+        if message.has_committed {
             self.handle_diverged_leader(message);
         }
         false
@@ -220,19 +218,19 @@ impl<D: Disk> Quorum<D> {
             || shared.any(|start| start.id.zip(ours.id_of(start.term)).is_some_and(|(a, b)| a != b))
     }
 
-    /// Checks the entries that a message names. This is all the evidence that a leader without term
-    /// ids gives.
-    fn first_conflict(&self, message: &Message) -> Option<u64> {
+    /// Whether a message names an entry that contradicts the committed ones. The `raft` crate would
+    /// panic at it.
+    fn names_conflicting_entry(&self, message: &Message) -> bool {
         let message = message.inner();
         let snapshot = message.get_snapshot().get_metadata();
         let first = match message.get_msg_type() {
             MessageType::MsgAppend => (message.index, message.log_term),
             MessageType::MsgSnapshot => (snapshot.index, snapshot.term),
-            _ => return None,
+            _ => return false,
         };
         let mut named = std::iter::once(first)
             .chain(message.get_entries().iter().map(|entry| (entry.index, entry.term)));
-        named.find(|(index, term)| self.contradicts(*index, *term)).map(|(index, _)| index)
+        named.any(|(index, term)| self.contradicts(index, term))
     }
 
     /// Whether a log with this entry cannot also contain all entries that are committed here.

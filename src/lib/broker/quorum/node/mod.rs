@@ -386,8 +386,6 @@ impl<D: Disk> Quorum<D> {
         let term = message.term();
         let commit = message.inner().commit;
         let queued_count = self.node.raft.msgs.len();
-        let is_unchecked_heartbeat =
-            kind == MessageType::MsgHeartbeat && message.history.terms().is_empty();
 
         // The crate returns an error for a response from a member that was just removed.
         let stepped = self.node.step(message.into_inner());
@@ -402,15 +400,6 @@ impl<D: Disk> Quorum<D> {
 
         self.mark_votes(queued_count);
         self.count_newcomer_votes();
-        if is_unchecked_heartbeat {
-            // Do not echo the new commit index. A leader drops a response whose commit index is
-            // past its log, and would then never send the entries that reveal a divergence.
-            for sent in self.node.raft.msgs.iter_mut().skip(queued_count) {
-                if sent.get_msg_type() == MessageType::MsgHeartbeatResponse {
-                    sent.commit = sent.commit.min(commit);
-                }
-            }
-        }
 
         let raft = &self.node.raft;
         let led_by = (raft.leader_id, raft.term);

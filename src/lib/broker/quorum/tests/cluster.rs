@@ -146,8 +146,8 @@ pub struct TestCluster {
     pub delay_min: u64,
     pub delay_max: u64,
     pub lose_snapshots: bool,
-    /// Removes the term history (see `broker/quorum/history.rs`) from all messages, as if an older klog
-    /// without term ids had sent them.
+    /// Removes the term history (see `broker/quorum/history.rs`) from all messages. That gives
+    /// terms without ids, as in the stored logs of early releases.
     pub strips_ids: bool,
     /// For how many ticks a starting node waits for reports, as in the broker.
     pub report_wait_ticks: Option<u32>,

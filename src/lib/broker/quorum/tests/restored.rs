@@ -45,9 +45,8 @@ struct Fork {
 }
 
 /// Nodes 2 and 3 are restored and elect node 2. Returns before the intact node starts.
-fn fork(fork: Fork, strips_ids: bool) -> TestCluster {
+fn fork(fork: Fork) -> TestCluster {
     let mut cluster = TestCluster::new(3, 7);
-    cluster.strips_ids = strips_ids;
     cluster.add(4);
     elect(&mut cluster, 2);
     cluster.quorum(2).change_members(MembershipChange::AddLearner(id(4))).expect("proposes");
@@ -83,8 +82,8 @@ fn fork(fork: Fork, strips_ids: bool) -> TestCluster {
 
 /// The intact node must find the divergence, apply nothing of the other history, and leave the
 /// majority in charge.
-fn check(case: Fork, strips_ids: bool) {
-    let mut cluster = fork(case, strips_ids);
+fn check(case: Fork) {
+    let mut cluster = fork(case);
     cluster.unchecked = Some(case.intact);
     cluster.start(case.intact);
     let before =
@@ -106,31 +105,21 @@ fn a_node_finds_that_the_majority_has_lost_its_committed_entries() {
     for lost_terms in [0, 1, 3] {
         for new_entries in [0, 5, 20] {
             for (sends_snapshot, intact) in [(false, 1), (true, 1), (false, 4), (true, 4)] {
-                check(
-                    Fork { lost_terms, lost_entries: 5, new_entries, sends_snapshot, intact },
-                    false,
-                );
+                check(Fork { lost_terms, lost_entries: 5, new_entries, sends_snapshot, intact });
             }
         }
     }
 }
 
 #[test]
-fn terms_and_indexes_reveal_a_divergence_from_a_leader_without_term_ids() {
-    for new_entries in [0, 5, 20] {
-        check(
-            Fork { lost_terms: 0, lost_entries: 5, new_entries, sends_snapshot: false, intact: 1 },
-            true,
-        );
-    }
-}
-
-#[test]
 fn an_entry_counts_as_committed_although_the_stored_commit_index_is_lower() {
-    let mut cluster = fork(
-        Fork { lost_terms: 0, lost_entries: 1, new_entries: 3, sends_snapshot: false, intact: 1 },
-        false,
-    );
+    let mut cluster = fork(Fork {
+        lost_terms: 0,
+        lost_entries: 1,
+        new_entries: 3,
+        sends_snapshot: false,
+        intact: 1,
+    });
     let applied = cluster.nodes[&1].applied;
     cluster.start(1);
     assert_eq!(cluster.quorum(1).status().commit_index, applied - 1);

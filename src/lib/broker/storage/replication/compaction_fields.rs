@@ -1,9 +1,8 @@
 //! How followers and leaders exchange their compaction state in Fetch.
 //!
-//! It travels in two tagged fields that Kafka uses only for its metadata quorum, and that earlier
-//! releases ignore. The request's `replica_directory_id` has the two offsets of a
-//! [`CompactionReport`]. The response's `snapshot_id` has the removal offset in `end_offset` and
-//! flags in `epoch`.
+//! It travels in two tagged fields that Kafka uses only for its metadata quorum. The request's
+//! `replica_directory_id` has the two offsets of a [`CompactionReport`]. The response's
+//! `snapshot_id` has the removal offset in `end_offset` and flags in `epoch`.
 
 use crate::broker::partition::{CompactionReport, LeaderCompaction};
 use crate::protocol::api::k01_fetch::ResponseSnapshotId;
