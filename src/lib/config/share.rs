@@ -7,7 +7,7 @@ use crate::types::TopicName;
 /// The topic config that lets share groups write dead letters to a topic.
 pub const DEAD_LETTERS_ENABLE: &str = "errors.deadletterqueue.group.enable";
 /// The group config that names its dead-letter topic.
-pub const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
+const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 /// The group keys `share.X` that `group.share.min.X` and `group.share.max.X` limit.
 const LIMITED: [&str; 5] = [

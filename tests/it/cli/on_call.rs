@@ -4,7 +4,7 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::{Child, ChildStdin, Command, Stdio};
 
-use crate::support::cli::{check, klog, lines, ok};
+use crate::support::cli::{check, klog, lines, ok, run_words};
 use crate::support::produce_process::{spawn_producer, wait_for_exit};
 use crate::support::terminal::Terminal;
 use crate::support::{Node, TEST_TIMEOUT, until};
@@ -58,13 +58,26 @@ fn write_aborted(node: &Node, topic: &str, line: &str) {
 #[test]
 fn client_properties_do_not_apply_to_the_ledger() {
     let node = Node::start();
-    run(&node, "topic create orders dlt __klog-redrive-dlt -p 1", "");
+    run(&node, "topic create orders dlt -p 1", "");
+    run(&node, "topic create __klog-redrive-dlt -p 1 -c cleanup.policy=compact", "");
     run(&node, "produce dlt -H __connect.errors.topic=orders", &lines(1..=4));
     write_aborted(&node, "__klog-redrive-dlt", "-:0:0=0:3\n");
     run(&node, "topic redrive dlt -y -o :2 -X isolation.level=read_uncommitted", "");
     run(&node, "topic redrive dlt -y -o :3 -X acks=0", "");
     run(&node, "topic redrive dlt -y -X enable.idempotence=false", "");
     check(&node, &["consume", "orders", "-e"], &lines(1..=4));
+}
+
+#[test]
+fn redrive_refuses_a_ledger_that_would_expire() {
+    let node = Node::start();
+    run(&node, "topic create orders dlt __klog-redrive-dlt -p 1", "");
+    run(&node, "produce dlt -H __connect.errors.topic=orders", &lines(1..=2));
+    run_words(&node, "topic redrive dlt -y", "")
+        .assert_failure(1, &["would expire", "cleanup.policy=compact"]);
+    run(&node, "topic config set __klog-redrive-dlt cleanup.policy=compact -y", "");
+    run(&node, "topic redrive dlt -y", "");
+    check(&node, &["consume", "orders", "-e"], &lines(1..=2));
 }
 
 #[test]

@@ -45,7 +45,6 @@ pub struct FaultSpec {
     pub topic: Option<String>,
     pub partition: Option<u32>,
     pub group: Option<String>,
-    #[serde(alias = "transactional-id")]
     pub txn_id: Option<String>,
     pub client_id: Option<String>,
     pub node: Option<u32>,
@@ -56,10 +55,7 @@ pub struct FaultSpec {
     pub drop_response: bool,
     pub times: Option<u64>,
     pub every: Option<u64>,
-    // Nodes of earlier releases reject unknown keys, so these are written only if they are set.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub skip: Option<u64>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub after_write: bool,
 }
 

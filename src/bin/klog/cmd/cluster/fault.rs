@@ -29,7 +29,7 @@ pub struct FilterArgs {
     #[arg(short, long, value_parser = non_empty)]
     group: Option<String>,
     /// Match this transactional id
-    #[arg(long, alias = "transactional-id", value_name = "ID", value_parser = non_empty)]
+    #[arg(long, value_name = "ID", value_parser = non_empty)]
     txn_id: Option<String>,
     /// Match this client.id
     #[arg(long, value_name = "ID", value_parser = non_empty)]

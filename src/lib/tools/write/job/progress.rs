@@ -176,7 +176,6 @@ impl ProgressStore {
             && let Some((start, end)) = to.watermarks(std::slice::from_ref(&self.tp))?.of(&self.tp)
             && start == end
             && end > Offset::ZERO
-            && !topic.as_str().starts_with(LEDGER_PREFIX)
         {
             let message = format!("the progress in '{topic}' has expired or was trimmed");
             let hint = "to start over, delete that topic; a new one needs cleanup.policy=compact";
@@ -187,11 +186,6 @@ impl ProgressStore {
         }
         let message = format!("the progress in '{topic}' would expire under its cleanup.policy");
         let hint = format!("run: klog topic config set {topic} cleanup.policy=compact");
-        // Ledgers with this policy are in use, and their runs must go on.
-        if topic.as_str().starts_with(LEDGER_PREFIX) {
-            reporter.warn(&format!("{message}; {hint}"));
-            return Ok(());
-        }
         Err(ToolError::new(ToolErrorKind::StateTopic, message).hint(hint))
     }
 
