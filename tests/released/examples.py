@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Save the Rust examples that a release documented, as COMMIT/examples.rs beside this file.
+"""Add the Rust examples that a release documented to examples.rs beside this file, which the tests compile.
 
     examples.py COMMIT
 
-It skips an example that another release has, so add the releases from the oldest to the newest.
-List the new file in tests/quick/project/released.rs, which compiles it.
+It skips an example that the file has already, apart from comments and formatting. If an added one differs from an earlier one only in
+its names, delete the earlier one.
 """
 import re
 import subprocess
@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
+EXAMPLES = HERE / "examples.rs"
 REPO = HERE.parent.parent
 DOCUMENTS = ["README.md", "docs", "examples", "src/lib"]
 RUST_FENCES = ("", "rust", "no_run")
@@ -42,18 +43,25 @@ def examples_in(path: str, text: str) -> Iterator[str]:
             yield as_items(re.sub(r"^#( |$)", "", block, flags=re.M))  # rustdoc hides lines that start with #
 
 
+def bare(code: str) -> str:
+    """Remove comments and white space. A comment's slashes follow white space, unlike those of a URL."""
+    return re.sub(r"(?<!\S)//.*|\s", "", code)
+
+
 def record(commit: str) -> None:
-    output = HERE / commit / "examples.rs"
-    others = "".join(path.read_text() for path in HERE.glob("*/examples.rs") if path != output)
-    parts = [f"//! The Rust examples that release {commit} was the first to document.\n"]
+    header, examples = EXAMPLES.read_text().split("\n\n", 1)
+    if commit not in header:
+        header += f"\n//! - {commit}"
+    number = max(map(int, re.findall(r"^mod example_(\d+)", examples, re.M)))
     for path in run("git", "grep", "-l", "klog::", commit, "--", *DOCUMENTS).split():
         name = path.removeprefix(f"{commit}:")
         for code in examples_in(name, run("git", "show", path)):
             module = run("rustfmt", "--edition", "2024", stdin=f"mod example {{\n{code}\n}}")
             body = module.removeprefix("mod example ")
-            if "klog::" in code and body not in others:
-                parts.append(f"// {name}\nmod example_{len(parts)} {body}")
-    output.write_text("\n".join(parts))
+            if "klog::" in code and bare(body) not in bare(examples):
+                number += 1
+                examples += f"\n// {name} in {commit}\nmod example_{number} {body}"
+    EXAMPLES.write_text(f"{header}\n\n{examples}")
 
 
 if __name__ == "__main__":

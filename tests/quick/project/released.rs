@@ -8,16 +8,8 @@
     reason = "the examples stay as they were released"
 )]
 
-#[path = "../../released/b030bec2/examples.rs"]
-mod b030bec2;
-#[path = "../../released/b1a89bf3/examples.rs"]
-mod b1a89bf3;
-#[path = "../../released/bfab8188/examples.rs"]
-mod bfab8188;
-#[path = "../../released/c578cc45/examples.rs"]
-mod c578cc45;
-#[path = "../../released/fe1c0d79/examples.rs"]
-mod fe1c0d79;
+#[path = "../../released/examples.rs"]
+mod examples;
 
 use std::fs;
 
@@ -30,8 +22,8 @@ fn the_examples_of_every_release_are_compiled() {
         }
         let release = entry.file_name().into_string().unwrap();
         assert!(
-            include_str!("released.rs").contains(&format!("/{release}/examples.rs")),
-            "run 'tests/released/examples.py {release}', and add its file to this module"
+            include_str!("../../released/examples.rs").contains(&format!("//! - {release}\n")),
+            "run 'tests/released/examples.py {release}'"
         );
     }
 }
