@@ -22,6 +22,7 @@ mod protocol;
 mod records;
 #[cfg(feature = "registry")]
 mod registry;
+mod resources;
 #[cfg(feature = "registry")]
 mod schema;
 mod security;

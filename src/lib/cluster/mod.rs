@@ -69,8 +69,9 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+pub use crate::resources::topics::Topic;
 pub(crate) use definition::compose::{ComposeProject, PublishedListener};
-pub use definition::description::{DescribedNode, PortChoice, Topic};
+pub use definition::description::{DescribedNode, PortChoice};
 pub(crate) use definition::description::{Description, NODES_MAX, numbered};
 pub use definition::environment::Environment;
 pub(crate) use definition::options::{OptionChange, Options};

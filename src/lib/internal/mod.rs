@@ -62,14 +62,8 @@ pub mod client {
 pub mod cluster {
     pub use crate::broker::fault::{FaultSpec, LAUNCHER_CLIENT_ID};
     pub use crate::cluster::definition::compose::sensitive_node_configs;
-    pub use crate::cluster::definition::description::{
-        Description, GroupConfigs, NODES_MAX, declared_topics, numbered,
-    };
-    pub use crate::cluster::definition::entries::{
-        AclEntry, Binding, QuotaEntry, SchemaEntry, User,
-    };
+    pub use crate::cluster::definition::description::{Description, NODES_MAX, numbered};
     pub use crate::cluster::definition::options::OptionChange;
-    pub use crate::cluster::definition::resources::{Resources, TopicMap};
     pub use crate::cluster::faults::heal::heal;
     pub use crate::cluster::faults::network::DELAY_MS_MAX;
     pub use crate::cluster::faults::pause::admit_launcher;
@@ -77,6 +71,8 @@ pub mod cluster {
         add_request_fault, remove_request_faults, request_faults,
     };
     pub use crate::cluster::faults::trace::{RequestTrace, TraceEvent};
+    #[cfg(feature = "console")]
+    pub use crate::cluster::lifecycle::apply::NotApplied;
     pub use crate::cluster::lifecycle::command::{CommandOutcome, run};
     pub use crate::cluster::lifecycle::keep_topics::KeepTopicsOutcome;
     pub use crate::cluster::lifecycle::log_maintenance::{
@@ -683,9 +679,10 @@ pub mod registry {
         USER_INFO_PROPERTY, Version, compatibility_level, relative_to,
     };
 
-    pub mod plan {
-        pub use crate::registry::declared::{DeclaredReference, DeclaredSchema, DeclaredText, Pin};
-        pub use crate::registry::plan::{History, SchemaChange, SchemaPlan, SchemaStep, histories};
+    pub mod selectors {
+        pub use crate::registry::selectors::{
+            SCHEMA_TYPES, SubjectSelector, parse_reference, parse_subject,
+        };
     }
 
     pub mod serdes {
@@ -694,6 +691,11 @@ pub mod registry {
             SchemaTranslator, SerdeError, Serializer, TranslateError, ensure_registered,
         };
     }
+}
+
+pub mod resources {
+    pub use crate::resources::Resources;
+    pub use crate::resources::topics::declared_topics;
 }
 
 #[cfg(feature = "registry")]

@@ -11,6 +11,7 @@ mod level;
 mod model;
 pub mod plan;
 mod references;
+pub(crate) mod selectors;
 pub mod serdes;
 mod server;
 

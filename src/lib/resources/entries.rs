@@ -7,14 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::de::{DeserializeSeed as _, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::acl_names::{ANY, combinations, principal_of};
 use crate::client::{
-    self, Acl, AclOperation, Password, PatternType, Permission, QuotaOwner, ResourceKind,
+    self, Acl, AclOperation, CLUSTER_NAME, Password, PatternType, Permission, QuotaOwner,
+    ResourceKind,
 };
 use crate::config::yaml::Scalar;
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(untagged)]
-pub(super) enum Names {
+pub(crate) enum Names {
     One(String),
     Many(Vec<String>),
 }
@@ -110,7 +112,7 @@ pub struct SchemaEntry {
 }
 
 /// Checks what concerns several keys or entries.
-pub(super) fn validate(
+pub(crate) fn validate(
     users: &[User],
     acls: &[AclEntry],
     schemas: &[SchemaEntry],
@@ -153,7 +155,7 @@ pub(super) fn validate(
 }
 
 impl User {
-    pub(in crate::cluster) fn new(name: &str, password: &str) -> User {
+    pub(crate) fn new(name: &str, password: &str) -> User {
         User { name: name.to_owned(), password: Some(Password::new(password)), ..User::default() }
     }
 
@@ -173,22 +175,46 @@ impl User {
 }
 
 impl AclEntry {
-    pub(in crate::cluster) fn arguments(&self) -> Vec<String> {
-        let mut args = vec!["acl", "add"];
-        if self.cluster {
-            args.push("--cluster");
+    /// Returns the ACLs that the entry stands for, without checking them. An entry with an unknown
+    /// operation has none.
+    pub(crate) fn acls(&self) -> Vec<Acl> {
+        if let Some(binding) = &self.binding {
+            return Vec::from_iter(binding.to_acl().ok());
         }
-        if !self.deny.is_empty() {
-            args.push("--deny");
-        }
-        let flags = [
-            ("user", &self.user[..]),
-            ("topic", &self.topic),
-            ("group", &self.group),
-            ("txn-id", &self.txn_id),
-            ("from", self.from.as_slice()),
+        let operations = self.operations().unwrap_or_default();
+        let resources = self.resources();
+        combinations(&self.principals(), &resources, &operations, self.host(), self.permission())
+    }
+
+    pub(crate) fn principals(&self) -> Vec<String> {
+        self.user.iter().map(|user| principal_of(user)).collect()
+    }
+
+    pub(crate) fn resources(&self) -> Vec<(ResourceKind, &str)> {
+        let kinds = [
+            (ResourceKind::Topic, &self.topic),
+            (ResourceKind::Group, &self.group),
+            (ResourceKind::TransactionalId, &self.txn_id),
         ];
-        command_line(&args, &flags, &[&self.allow[..], &self.deny].concat())
+        let named = kinds
+            .into_iter()
+            .flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
+        named.chain(self.cluster.then_some((ResourceKind::Cluster, CLUSTER_NAME))).collect()
+    }
+
+    /// Fails with the first name that is not an operation.
+    pub(crate) fn operations(&self) -> Result<Vec<AclOperation>, &str> {
+        let parse =
+            |name: &str| AclOperation::of_name(&name.to_ascii_lowercase().replace('_', "-"));
+        self.allow.iter().chain(&self.deny).map(|name| parse(name).ok_or(name.as_str())).collect()
+    }
+
+    pub(crate) fn host(&self) -> &str {
+        self.from.as_deref().unwrap_or(ANY)
+    }
+
+    pub(crate) fn permission(&self) -> Permission {
+        if self.deny.is_empty() { Permission::Allow } else { Permission::Deny }
     }
 }
 
@@ -293,20 +319,7 @@ impl Serialize for Limit {
     }
 }
 
-/// Writes integers and booleans without the quotes that their text would need.
-pub(super) fn unquoted<S: Serializer>(
-    configs: &BTreeMap<String, String>,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    let value = |text: &str| match (text.parse::<i64>(), text.parse::<bool>()) {
-        (Ok(number), _) if number.to_string() == text => serde_yaml::Value::from(number),
-        (_, Ok(boolean)) => boolean.into(),
-        _ => text.into(),
-    };
-    serializer.collect_map(configs.iter().map(|(name, text)| (name, value(text))))
-}
-
-pub(super) fn names(names: &Option<Names>) -> &[String] {
+pub(crate) fn names(names: &Option<Names>) -> &[String] {
     match names {
         None => &[],
         Some(Names::One(name)) => std::slice::from_ref(name),
@@ -332,21 +345,4 @@ fn password<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Passwor
     let text = Option::<String>::deserialize(deserializer)?.filter(|text| !text.is_empty());
     text.map(|text| Some(Password::new(text)))
         .ok_or_else(|| D::Error::custom("the password is empty"))
-}
-
-/// Builds arguments in which no value can be mistaken for a flag.
-pub(super) fn command_line(
-    args: &[&str],
-    flags: &[(&str, &[String])],
-    operands: &[String],
-) -> Vec<String> {
-    let flags = flags
-        .iter()
-        .flat_map(|(flag, values)| values.iter().map(move |value| format!("--{flag}={value}")));
-    args.iter()
-        .map(ToString::to_string)
-        .chain(flags)
-        .chain(["--".to_owned()])
-        .chain(operands.iter().cloned())
-        .collect()
 }

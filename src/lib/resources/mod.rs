@@ -3,18 +3,24 @@
 
 #![allow(missing_docs)] // docs/reference/cluster-yaml.md describes the fields
 
+pub(crate) mod acl_names;
+pub(crate) mod configs;
+pub(crate) mod entries;
+pub(crate) mod topics;
+
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::description::{self, GroupConfigs, NameSeed, Topic};
-use super::entries::{AclEntry, QuotaEntry, SchemaEntry, User, unquoted, validate};
+use self::configs::{GroupConfigs, unquoted};
+use self::entries::{AclEntry, QuotaEntry, SchemaEntry, User, validate};
+use self::topics::{NameSeed, Topic};
 use crate::config::yaml;
 
 /// The keys that only a local cluster has.
-const LOCAL_KEYS: [&str; 13] = [
+pub(crate) const LOCAL_KEYS: [&str; 13] = [
     "name",
     "nodes",
     "port",
@@ -57,7 +63,7 @@ pub struct Resources {
 /// Topics as a mapping. Their configs are not validated, because other brokers know other keys.
 #[derive(Debug, Deserialize)]
 #[serde(transparent)]
-pub struct TopicMap(#[serde(deserialize_with = "description::topics::<_, false>")] pub Vec<Topic>);
+pub struct TopicMap(#[serde(deserialize_with = "topics::topics::<_, false>")] pub Vec<Topic>);
 
 impl Resources {
     /// Parses a `cluster.yaml`, and skips the keys of a local cluster.
@@ -148,22 +154,5 @@ impl Serialize for TopicMap {
                 (name, Entry { partitions, replicas, configs })
             },
         ))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cluster::Environment;
-
-    #[test]
-    fn every_key_of_a_local_cluster_is_known() {
-        let error =
-            Environment::parse("unknown: 1", "cluster.yaml".as_ref()).expect_err("is unknown");
-        let keys: Vec<&str> = error.split('`').skip(3).step_by(2).collect();
-        assert!(keys.len() > LOCAL_KEYS.len(), "{error}");
-        for key in keys {
-            assert_eq!(Resources::parse(&format!("{key}:")).err(), None);
-        }
     }
 }

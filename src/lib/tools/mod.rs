@@ -5,6 +5,7 @@
 //! [`Reporter`].
 
 pub mod admin;
+pub mod apply;
 pub mod backup;
 mod cancellation;
 pub mod checkpoint;

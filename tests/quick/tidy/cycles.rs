@@ -89,6 +89,21 @@ fn files_of_acyclic_modules_form_no_cycle() {
     }
 }
 
+/// Two folders can import each other although no two of their files do.
+#[test]
+fn folders_of_cmd_form_no_cycle() {
+    let all = sources("src/bin/klog/cmd");
+    let files = Vec::from_iter(all.iter().map(|source| (module_of(source), code_of(source))));
+    let folder = |module: &str| module.split("::").nth(1).map(str::to_owned);
+    let between: BTreeSet<(String, String)> = edges(&files)
+        .iter()
+        .filter_map(|(from, to)| folder(from).zip(folder(to)))
+        .filter(|(from, to)| from != to)
+        .collect();
+    assert!(!between.is_empty(), "cmd has no imports");
+    assert_none(cycles(between));
+}
+
 #[test]
 fn cycle_is_found_in_every_spelling() {
     for (parent, child, is_cycle) in [

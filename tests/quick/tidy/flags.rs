@@ -14,7 +14,6 @@ use super::{assert_none, sources};
 /// applies. Other files may name only global flags, unless the message names the subcommand.
 const OWNERS: &[(&str, &[&str])] = &[
     ("broker/", &["serve"]),
-    ("cluster/definition/entries.rs", &["acl add"]),
     ("cluster/definition/environment.rs", &["produce"]),
     ("cluster/lifecycle/services.rs", &["cluster up", "schema serve", "console"]),
     ("cluster/store/recovery.rs", &["serve"]),
@@ -28,6 +27,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("console/pages/schemas.rs", &["schema register"]),
     ("console/pages/users.rs", &["user delete"]),
     ("console/scan/", &["consume"]),
+    ("registry/selectors.rs", &["schema register"]),
     ("registry/server/", &["schema serve"]),
     ("records/input", &["produce"]),
     ("records/", &["consume"]),
@@ -36,8 +36,10 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tools/admin/balance/", &["cluster balance"]),
     ("tools/admin/lag.rs", &["mirror"]),
     ("tools/admin/listeners.rs", &["serve"]),
+    ("tools/admin/quotas.rs", &["quota set"]),
     ("tools/admin/required_acls.rs", &["acl add"]),
     ("tools/admin/reset.rs", &["group reset"]),
+    ("tools/apply/", &["apply"]),
     ("tools/backup/", &["backup", "restore"]),
     ("tools/copy/mirror/", &["mirror"]),
     ("tools/copy/redrive/", &["topic redrive"]),

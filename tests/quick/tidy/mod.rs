@@ -30,6 +30,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("net::monitor", &["host", "types", "os", "net::accept"]),
     ("net::http_server", &["host", "os", "security::tls", "net::accept"]),
     ("client", &["host", "types", "os", "protocol", "config", "security", "security::tls", "net"]),
+    ("resources", &["types", "config", "client"]),
     ("broker::peer", &["host", "types", "os", "protocol", "net"]),
     ("broker::fault", &["types", "protocol"]),
     ("broker::log", &["host", "types", "os", "protocol", "config"]),
@@ -79,6 +80,7 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     (
         "tools::admin",
         &[
+            "resources",
             "types",
             "os",
             "config",
@@ -141,6 +143,20 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "tools::apply",
+        &[
+            "types",
+            "config",
+            "client",
+            "resources",
+            "schema",
+            "records",
+            "registry",
+            "tools",
+            "tools::admin",
+        ],
+    ),
+    (
         "cluster",
         &[
             "types",
@@ -153,6 +169,11 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
             "broker::fault",
             "broker::log",
             "broker",
+            "resources",
+            // Only `lifecycle/apply.rs` names these, because they need the feature `console`.
+            "registry",
+            "tools",
+            "tools::apply",
         ],
     ),
     ("cluster::containers", &["types", "os", "config", "client", "broker", "registry", "cluster"]),
@@ -205,6 +226,7 @@ const BINARY_MAY_IMPORT: &[&str] = &[
     "os",
     "config",
     "client",
+    "resources",
     "broker::peer",
     "broker::inspect",
     "broker",
@@ -217,6 +239,7 @@ const BINARY_MAY_IMPORT: &[&str] = &[
     "tools::write",
     "tools::copy",
     "tools::backup",
+    "tools::apply",
     "cluster",
     "cluster::containers",
     "console",
@@ -252,6 +275,7 @@ const ASYNC: &[&str] = &[
     "tools::write",
     "tools::copy",
     "tools::backup",
+    "tools::apply",
     "cluster",
     "console",
     "sim",

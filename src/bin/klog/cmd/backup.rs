@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use klog::client::{Cluster, TopicInfo, Topics};
+use klog::internal::tools::apply::Kind;
 use klog::internal::tools::backup::{Backup, BackupParams};
 use klog::internal::tools::{CancellationToken, Reporter as _, Side, ToolError};
 use regex::Regex;
@@ -11,7 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::args::{self, patterns};
-use crate::cmd::apply::{Kind, saved};
+use crate::cmd::apply::saved;
 use crate::cmd::schema::RegistryArgs;
 use crate::cmd::service::ServiceArgs;
 use crate::cmd::topic;
@@ -231,7 +232,7 @@ impl Runner<'_> {
             session.block_on(session.client.metadata(Topics::All)).map_err(ToolError::from)?;
         let mut failures = Vec::new();
         let topics = self.select(&cluster, &mut failures)?;
-        let exports = saved::export(session, &self.args.without, &mut failures)?;
+        let exports = saved::export(session, &self.args.without, &mut failures);
         let mut progress = session.out.progress("saved", None, Unit::Records);
         let summary = self
             .backup

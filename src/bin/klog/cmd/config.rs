@@ -7,6 +7,7 @@ use klog::client::{
 };
 use klog::internal::client::concurrently;
 use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::ineffective::note_ineffective_configs;
 use klog::internal::tools::admin::retention::LossCheck;
 use klog::internal::tools::admin::topic_config::{
     Configs, DESCRIBE_TIMEOUT, effective, is_set_by, lowered_default, overrides,
@@ -15,10 +16,7 @@ use klog::types::BrokerId;
 use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs, InvalidValue, KeyValue};
-use crate::cmd::config_entry::{
-    ConfigRow, assigned_values, display_value, note_ineffective_configs, source_name,
-};
-use crate::cmd::topic::confirm_or_preview;
+use crate::cmd::config_entry::{ConfigRow, assigned_values, display_value, source_name};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Code, Failure};
@@ -378,7 +376,7 @@ fn alter(
         send(true)?;
     }
     if may_ask && let Some(question) = loss_question(&session, broker, &lowered)? {
-        confirm_or_preview(&session, &question, confirm, &BTreeSet::new())?;
+        session.confirm_or_preview(&question, confirm, &BTreeSet::new())?;
     }
     if !dry_run {
         send(false)?;
@@ -424,7 +422,7 @@ fn note_ineffective(
     let described = after.as_ref().unwrap_or(before).values().max_by_key(|entries| entries.len());
     note_ineffective_configs(
         described.map_or(&[], Vec::as_slice),
-        session.out,
+        &session.out,
         assigned_values(changes),
     );
 }

@@ -18,6 +18,7 @@ mod listen;
 mod log;
 mod mirror;
 mod pipeline;
+mod plan;
 mod produce;
 mod profile;
 mod quota;

@@ -1,6 +1,7 @@
 //! `klog quota`: manages client quotas by user, client id and IP address.
 
 use klog::client::QuotaOwner;
+use klog::internal::tools::admin::quotas::{check_names, describe_entity};
 use serde::Serialize;
 
 use crate::args;
@@ -175,25 +176,6 @@ fn set(args: SetArgs, ctx: &Context) -> anyhow::Result<()> {
     alter(&session, &entity, &limits, args.dry_run)
 }
 
-/// Rejects names that look like patterns or principals. A quota for them would have no effect.
-pub fn check_names(entity: &QuotaOwner) -> Result<(), Failure> {
-    let name = |kind: &str| entity.get(kind)?.as_ref();
-    if let Some(user) = name("user").filter(|user| user.ends_with('*') || user.starts_with("User:"))
-    {
-        let failure = Failure::usage(format!(
-            "invalid --user '{user}': expected an exact user name, without 'User:' or wildcards"
-        ));
-        return Err(failure.hint("use --user NAME, or --user-defaults for all users"));
-    }
-    if let Some(id) = name("client-id").filter(|id| id.ends_with('*')) {
-        let failure = Failure::usage(format!(
-            "invalid --client-id '{id}': expected an exact client id, without wildcards"
-        ));
-        return Err(failure.hint("use --client-defaults for all clients"));
-    }
-    Ok(())
-}
-
 fn remove(args: RemoveArgs, ctx: &Context) -> anyhow::Result<()> {
     let entity = args.entity.required()?;
     let mut keys = args.limit;
@@ -268,12 +250,4 @@ impl EntityArgs {
             .filter(|entity| !entity.is_empty())
             .ok_or_else(|| Failure::usage("no quota entity specified").hint(hint))
     }
-}
-
-pub fn describe_entity(entity: &QuotaOwner) -> String {
-    let components = entity.iter().map(|(kind, name)| {
-        name.as_ref()
-            .map_or_else(|| format!("the default {kind}"), |name| format!("{kind} '{name}'"))
-    });
-    components.collect::<Vec<_>>().join(" with ")
 }

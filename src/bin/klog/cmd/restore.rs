@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use klog::client::ClientError;
 use klog::internal::records::time::{format_time, invalid_time_message, now_ms, parse_time};
+use klog::internal::tools::apply::Kind;
 use klog::internal::tools::backup::{
     Depth, Moment, MomentParams, MomentTopic, Restore, RestoreParams,
 };
@@ -12,7 +13,7 @@ use klog::types::TopicName;
 use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs, InvalidValue, KeyValue, patterns};
-use crate::cmd::apply::{Kind, saved};
+use crate::cmd::apply::saved;
 use crate::cmd::backup::{Outcome, SelectionArgs};
 use crate::cmd::mirror::topic_prefix;
 use crate::cmd::schema::RegistryArgs;
@@ -201,7 +202,7 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
     // A quota or an ACL could have slowed or stopped the restore.
     plan.perform(false);
     let mut failures = Vec::from_iter(summary.errors.iter().map(Failure::from));
-    failures.extend(saved::failures(&plan));
+    failures.extend(plan.failures().map(Failure::from));
     if plan.has_changes() && !plan.has_failed() {
         out.info(format!(
             "made {} to ACLs, quotas or group configs",

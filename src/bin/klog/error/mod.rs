@@ -1,5 +1,6 @@
 //! Classifies errors into a code, a message, a hint and an exit status.
 
+mod apply;
 mod client;
 pub mod cluster;
 mod code;
@@ -19,6 +20,7 @@ use klog::client::{ClientError, ConfigError};
 use klog::cluster::ClusterError;
 use klog::internal::cluster::containers::ContainerError;
 use klog::internal::tools::ToolError;
+use klog::internal::tools::apply::ApplyError;
 use klog::internal::tools::read::pipeline::PipelineError;
 
 pub use self::client::{from_client, from_config_request};
@@ -107,6 +109,9 @@ pub fn classify(error: &anyhow::Error) -> Failure {
             return Failure { message, hint: failure.hint.clone(), ..*failure };
         }
         if let Some(error) = cause.downcast_ref::<ToolError>() {
+            return Failure { message, ..error.into() };
+        }
+        if let Some(error) = cause.downcast_ref::<ApplyError>() {
             return Failure { message, ..error.into() };
         }
         if let Some(error) = cause.downcast_ref::<PipelineError>() {

@@ -1,5 +1,6 @@
 //! Prints data to stdout and diagnostics to stderr, as text or JSON, and asks for confirmation.
 
+mod apply;
 pub mod keys;
 mod progress;
 pub mod report;

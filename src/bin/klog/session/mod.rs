@@ -15,9 +15,11 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use klog::client::{Client, ClientError, ConfigEntry, Isolation, Topics};
 use klog::cluster::Home;
+use klog::internal::cluster::GENERATED_USER;
 use klog::internal::records::offset_expr::OffsetExpr;
-use klog::internal::tools::Endpoint;
+use klog::internal::tools::apply::{self, Connection};
 use klog::internal::tools::offsets::{self, Watermarks};
+use klog::internal::tools::{Endpoint, Reporter};
 use klog::types::{Offset, TopicName, TopicPartition};
 use tokio::runtime::{Builder, Runtime};
 
@@ -26,8 +28,8 @@ pub use self::config::{
     CommandProperties, IDEMPOTENCE, SessionConfig, belong_to, config, config_for_brokers,
     config_for_side, config_with, default_brokers, parse_brokers, warn_if_not_default,
 };
+use crate::args::ConfirmArgs;
 use crate::context::Context;
-use crate::error::cluster::no_controller;
 use crate::error::{self, Failure, hints};
 use crate::output::Output;
 use crate::process::signals;
@@ -65,15 +67,8 @@ impl Session {
     /// nothing to do.
     pub fn open_current(ctx: &Context) -> anyhow::Result<Session> {
         let session = Session::open(ctx)?;
-        match session.block_on(session.client.admin().catch_up()) {
-            Ok(()) => Ok(session),
-            Err(error)
-                if error.code().is_some() || matches!(error, ClientError::Timeout { .. }) =>
-            {
-                Err(no_controller(session.client.config().api_timeout).into())
-            }
-            Err(error) => Err(error.into()),
-        }
+        session.block_on(apply::catch_up(&session.client)).map_err(Failure::from)?;
+        Ok(session)
     }
 
     /// Switches to a broker that can reach the controller, if one is found quickly. Use it in
@@ -165,6 +160,21 @@ impl Session {
         }
     }
 
+    /// Asks before a change of `topics`. A dry run shows the question instead, because a later run
+    /// with `-y` would never show it.
+    pub fn confirm_or_preview(
+        &self,
+        question: &str,
+        confirm: ConfirmArgs,
+        topics: &BTreeSet<&str>,
+    ) -> Result<(), Failure> {
+        if confirm.dry_run {
+            self.out.info(format!("a real run would prompt: {question}"));
+            return Ok(());
+        }
+        self.confirm_for_topics(question, confirm.yes, topics)
+    }
+
     /// Calls `f` inside the runtime's context.
     pub fn enter<T>(&self, f: impl FnOnce() -> T) -> T {
         let _guard = self.runtime.enter();
@@ -243,6 +253,24 @@ impl Session {
             }
             future.await;
         });
+    }
+}
+
+impl Connection for Session {
+    fn client(&self) -> &Client {
+        &self.client
+    }
+
+    fn reporter(&self) -> &dyn Reporter {
+        &self.out
+    }
+
+    fn run(&self, future: std::pin::Pin<&mut dyn Future<Output = ()>>) {
+        Session::run(self, future);
+    }
+
+    fn generated_user(&self) -> Option<&str> {
+        self.local_cluster().map(|_| GENERATED_USER)
     }
 }
 

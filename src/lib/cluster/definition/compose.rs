@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::entries::User;
 use crate::cluster::security::credentials::USER;
 use crate::cluster::system::ports::{self, HOST, PortError};
 use crate::cluster::system::spawn;
 use crate::cluster::{ClusterError, ClusterState, Environment, Home, NodeState, OptionChange};
 use crate::config::Settings;
+use crate::resources::entries::User;
 use crate::types::BrokerId;
 
 /// The Compose project of a cluster.

@@ -7,8 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::de::DeserializeSeed;
 use serde::{Deserialize, Deserializer};
 
-use super::description::{self, GroupConfigs, NameSeed};
-use super::entries::{self, AclEntry, Names, QuotaEntry, SchemaEntry, User, command_line, names};
+use super::description;
 use crate::broker::fault::FaultSpec;
 use crate::cluster::security::credentials::USER;
 use crate::cluster::store::home::io_error_at;
@@ -16,6 +15,9 @@ use crate::cluster::{
     ClusterError, DescribedNode, Description, OptionChange, PortChoice, Service, Topic,
 };
 use crate::config;
+use crate::resources::configs::{GroupConfigs, broker_keys};
+use crate::resources::entries::{self, AclEntry, Names, QuotaEntry, SchemaEntry, User, names};
+use crate::resources::topics::{NameSeed, topics};
 use crate::types::TopicName;
 
 pub const AUTHORIZER: &str = "authorizer.class.name";
@@ -46,9 +48,9 @@ struct ClusterFile {
     nodes: Option<Vec<DescribedNode>>,
     port: Option<PortChoice>,
     data: Option<PathBuf>,
-    #[serde(deserialize_with = "description::broker_keys")]
+    #[serde(deserialize_with = "broker_keys")]
     settings: BTreeMap<String, String>,
-    #[serde(deserialize_with = "description::topics::<_, true>")]
+    #[serde(deserialize_with = "topics::<_, true>")]
     topics: Vec<Topic>,
     tls: Option<bool>,
     sasl: Option<String>,
@@ -375,4 +377,34 @@ impl Seed {
 fn topic_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<TopicName, D::Error> {
     NameSeed(|name: &str| TopicName::new(name).map_err(|error| error.to_string()))
         .deserialize(deserializer)
+}
+
+/// Builds arguments in which no value can be mistaken for a flag.
+fn command_line(args: &[&str], flags: &[(&str, &[String])], operands: &[String]) -> Vec<String> {
+    let flags = flags
+        .iter()
+        .flat_map(|(flag, values)| values.iter().map(move |value| format!("--{flag}={value}")));
+    args.iter()
+        .map(ToString::to_string)
+        .chain(flags)
+        .chain(["--".to_owned()])
+        .chain(operands.iter().cloned())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::resources::{LOCAL_KEYS, Resources};
+
+    #[test]
+    fn every_key_of_a_local_cluster_is_known() {
+        let error =
+            Environment::parse("unknown: 1", "cluster.yaml".as_ref()).expect_err("is unknown");
+        let keys: Vec<&str> = error.split('`').skip(3).step_by(2).collect();
+        assert!(keys.len() > LOCAL_KEYS.len(), "{error}");
+        for key in keys {
+            assert_eq!(Resources::parse(&format!("{key}:")).err(), None);
+        }
+    }
 }

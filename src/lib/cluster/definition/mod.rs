@@ -2,7 +2,5 @@
 
 pub(crate) mod compose;
 pub(crate) mod description;
-pub(crate) mod entries;
 pub(super) mod environment;
 pub(crate) mod options;
-pub(crate) mod resources;

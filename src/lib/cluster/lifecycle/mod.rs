@@ -1,7 +1,10 @@
 //! Starts clusters and their services, provisions them, changes their membership and removes
 //! temporary ones.
 
+#[cfg(feature = "console")]
+pub(crate) mod apply;
 pub(crate) mod command;
+mod grants;
 pub(crate) mod keep_topics;
 pub(crate) mod log_maintenance;
 pub(crate) mod membership;

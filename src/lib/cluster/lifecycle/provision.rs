@@ -1,5 +1,5 @@
-//! Sets up a running cluster as `cluster.yaml` declares. `klog apply` and `klog produce` do most of
-//! it, so the file means the same here as on any other cluster.
+//! Sets up a running cluster as `cluster.yaml` declares. The planner of `klog apply` and
+//! `klog produce` do most of it, so the file means the same here as on any other cluster.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,40 +9,23 @@ use std::process::Stdio;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
+use super::grants::Grants;
 use crate::client::{
-    Client, CredentialChange, ErrorCode, Isolation, Mechanism, OffsetSpec, PartitionInfo,
+    Acl, Client, CredentialChange, ErrorCode, Isolation, Mechanism, OffsetSpec, PartitionInfo,
 };
-use crate::cluster::definition::entries::{AclEntry, Binding};
 use crate::cluster::definition::environment::AUTHORIZER;
-use crate::cluster::definition::resources::Resources;
 use crate::cluster::monitor::probe::{self, NodeAddress};
-use crate::cluster::store::home::{GRANTS, SEEDING, io_error_at};
+use crate::cluster::store::home::{SEEDING, io_error_at};
 use crate::cluster::store::recovery;
 use crate::cluster::system::{process, spawn};
 use crate::cluster::{
     Cluster, ClusterError, ClusterState, Environment, NodeState, Process, Service,
 };
 use crate::os::terminate_with_parent;
+use crate::resources::Resources;
 use crate::types::{Offset, TopicName, TopicPartition};
 
-/// Starts a line of [`GRANTS`] that names a user.
-const USER_GRANT: &str = "user create ";
-/// Starts a line of [`GRANTS`] that has the arguments of an ACL.
-const ACL_GRANT: &str = "acl add --";
-/// Starts a line of [`GRANTS`] that has a [`Binding`] as JSON.
-const BINDING_GRANT: &str = "acl binding ";
-
 impl Environment {
-    /// Describes each of the file's users and ACLs as a line of [`GRANTS`].
-    fn grants(&self) -> Vec<String> {
-        let users = self.users.iter().map(|user| format!("{USER_GRANT}{}", user.name));
-        let line = |acl: &AclEntry| match &acl.binding {
-            Some(binding) => format!("{BINDING_GRANT}{}", serde_json::json!(binding)),
-            None => acl.arguments().join(" "),
-        };
-        users.chain(self.acls.iter().map(line)).collect()
-    }
-
     /// Checks that the cluster has the options that the file relies on.
     pub(in crate::cluster) fn check(&self, state: &ClusterState) -> Result<(), ClusterError> {
         let reason =
@@ -73,24 +56,24 @@ impl Provisioner<'_> {
     /// had.
     pub async fn replace_previous(&self) -> Result<(), ClusterError> {
         let Cluster { home, state, .. } = self.cluster;
-        let previous = home.read_text(GRANTS)?.unwrap_or_default();
-        let mut current = self.environment.grants();
-        let dropped: Vec<&str> =
-            previous.lines().filter(|grant| !current.iter().any(|own| own == grant)).collect();
-        for grant in dropped {
-            if let Some(user) = grant.strip_prefix(USER_GRANT) {
-                self.delete_user(user).await?;
-            } else if lacks_authorizer(state) {
-                // The ACL has no effect now, and only an authorizer can remove it.
-                current.push(grant.to_owned());
+        let previous = Grants::read(home)?;
+        let mut current = Grants::of(self.environment);
+        for user in previous.users.difference(&current.users) {
+            self.delete_user(user).await?;
+        }
+        let dropped = Vec::from_iter(previous.acls.difference(&current.acls).cloned());
+        if !dropped.is_empty() {
+            if lacks_authorizer(state) {
+                // The ACLs have no effect now, and only an authorizer can remove them.
+                current.acls.extend(dropped);
             } else {
-                self.remove_acl(grant).await?;
+                self.delete_acls(&dropped).await?;
             }
         }
 
         self.run().await?;
         if !(current.is_empty() && previous.is_empty()) {
-            home.write_private(GRANTS, &current.join("\n"))?;
+            current.write(home)?;
         }
         Ok(())
     }
@@ -109,37 +92,12 @@ impl Provisioner<'_> {
         Ok(())
     }
 
-    /// Removes exactly the ACLs that a line of [`GRANTS`] added.
-    async fn remove_acl(&self, grant: &str) -> Result<(), ClusterError> {
-        if let Some(json) = grant.strip_prefix(BINDING_GRANT) {
-            let acl =
-                serde_json::from_str(json).ok().and_then(|binding: Binding| binding.to_acl().ok());
-            let state = &self.cluster.state;
-            let client = state.connect_launcher(&state.brokers()).await?;
-            let results = client.admin().delete_acls(acl.as_slice()).await?;
-            return Ok(results.into_iter().try_for_each(|(_, result)| result)?);
-        }
-        let parts = grant.strip_prefix(ACL_GRANT).and_then(|rest| rest.rsplit_once(" -- "));
-        let Some((flags, operations)) = parts else { return Ok(()) };
-        let mut flags: Vec<&str> = flags.split(" --").collect();
-        let arguments = |subcommand: &str, flags: &[&str]| -> Vec<String> {
-            let flags = flags.iter().map(|flag| format!("--{flag}"));
-            let start = ["acl".to_owned(), subcommand.to_owned()];
-            start.into_iter().chain(flags).chain(operations.split(' ').map(str::to_owned)).collect()
-        };
-        let context = format!("cannot undo '{grant}', which is no longer in the file");
-        // `acl remove` fails for an ACL that is already gone.
-        self.klog(&context, arguments("add", &flags), "").await?;
-
-        // An omitted filter would match other ACLs too.
-        if !flags.contains(&"deny") {
-            flags.push("allow");
-        }
-        if !flags.iter().any(|flag| flag.starts_with("from=")) {
-            flags.push("from=*");
-        }
-        flags.push("yes");
-        self.klog(&context, arguments("remove", &flags), "").await
+    /// An ACL that is already gone is not an error.
+    async fn delete_acls(&self, acls: &[Acl]) -> Result<(), ClusterError> {
+        let state = &self.cluster.state;
+        let client = state.connect_launcher(&state.brokers()).await?;
+        let results = client.admin().delete_acls(acls).await?;
+        Ok(results.into_iter().try_for_each(|(_, result)| result)?)
     }
 
     pub async fn run(&self) -> Result<(), ClusterError> {
@@ -153,8 +111,7 @@ impl Provisioner<'_> {
                 schemas: Some(schemas.clone()),
                 ..Resources::default()
             };
-            let arguments = ["apply", "--file=-", "--yes", "--quiet"].map(str::to_owned);
-            self.klog("cannot apply the file", arguments.into(), &resources.to_yaml()).await?;
+            self.apply(resources).await?;
         }
 
         // Users come after the ACLs: once a node has applied a user, it also has the earlier ACLs.
@@ -175,6 +132,19 @@ impl Provisioner<'_> {
             self.seed().await?;
         }
         Ok(())
+    }
+
+    #[cfg(feature = "console")]
+    async fn apply(&self, resources: Resources) -> Result<(), ClusterError> {
+        let applied = super::apply::run(self.cluster, resources, self.environment.directory());
+        applied.await.map_err(io_error_at(&self.environment.path))
+    }
+
+    /// This build has neither the planner nor the schema parsers, but the nodes' binary has.
+    #[cfg(not(feature = "console"))]
+    async fn apply(&self, resources: Resources) -> Result<(), ClusterError> {
+        let arguments = ["apply", "--file=-", "--yes", "--quiet"].map(str::to_owned);
+        self.klog("cannot apply the file", arguments.into(), &resources.to_yaml()).await
     }
 
     /// Seeds the topics that have never had a record. [`SEEDING`] lists those whose seeding began

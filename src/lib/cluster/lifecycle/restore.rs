@@ -14,7 +14,6 @@ use super::provision::Provisioner;
 use super::start::{self, PreviousState, StartGuard};
 use crate::broker::StoredMetadata;
 use crate::broker::log::DataDir;
-use crate::cluster::definition::entries::User;
 use crate::cluster::definition::options::MECHANISMS;
 use crate::cluster::security::credentials::PASSWORD;
 use crate::cluster::store::home::{DEFINITION, SCHEMA_IDS, SEEDING, io_error_at};
@@ -24,6 +23,7 @@ use crate::cluster::{
     Cluster, ClusterError, ClusterState, DesiredState, Environment, Home, NodeState, Options, Plan,
     Process, Service, Snapshot, StagedData, Topic, error,
 };
+use crate::resources::entries::User;
 use crate::types::BrokerId;
 use crate::types::files::BOOT;
 

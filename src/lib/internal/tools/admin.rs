@@ -2,8 +2,7 @@
 
 pub mod acls {
     pub use crate::tools::admin::acls::{
-        ANY, ESCAPED_STAR, applies_to_user, combine, display_name, fetch_if_enabled, is_for,
-        names_user, principal_of, user_of,
+        ANY, ESCAPED_STAR, applies_to_user, combine, display_name, is_for, principal_of, user_of,
     };
 }
 
@@ -21,6 +20,12 @@ pub mod health {
     pub use crate::tools::admin::health::{
         BrokerHealth, BrokerState, Brokers, Controller, Registrations, Trouble, diagnose,
         fetch_quorum, is_full, probe_brokers,
+    };
+}
+
+pub mod ineffective {
+    pub use crate::tools::admin::ineffective::{
+        note_ineffective_configs, note_ineffective_topic_configs,
     };
 }
 
@@ -44,7 +49,11 @@ pub mod marker_lag {
 }
 
 pub mod owned_topics {
-    pub use crate::tools::admin::owned_topics::SparedTopics;
+    pub use crate::tools::admin::owned_topics::{SparedTopics, describe_spared};
+}
+
+pub mod quotas {
+    pub use crate::tools::admin::quotas::{check_names, describe_entity};
 }
 
 pub mod reassignment {
@@ -64,9 +73,7 @@ pub mod reset {
 }
 
 pub mod retention {
-    pub use crate::tools::admin::retention::{
-        LossCheck, RETENTION_BYTES, RETENTION_MS, growth_question, keep_expired,
-    };
+    pub use crate::tools::admin::retention::{LossCheck, growth_question, keep_expired};
 }
 
 pub mod state_topics {
@@ -76,9 +83,13 @@ pub mod state_topics {
 pub mod topic_config {
     pub use crate::tools::admin::topic_config::{
         Configs, DESCRIBE_TIMEOUT, affects_retention, effective, effective_after, is_set_by,
-        lower_defaults, lowered_default, may_retain_less, overrides, policy_of, retains_less,
-        value_after, value_in, values_equal,
+        lower_defaults, lowered_default, may_retain_less, overrides, policy_of, value_after,
+        values_equal,
     };
+}
+
+pub mod topics {
+    pub use crate::tools::admin::topics::is_already_deleted;
 }
 
 pub mod users {

@@ -6,6 +6,18 @@ pub use crate::tools::{
 
 pub mod admin;
 
+pub mod apply {
+    pub use crate::tools::apply::{
+        ApplyError, Cause, Change, Connection, Declared, Kind, Plan, PlanParams, Selection, State,
+        catch_up, check_prunable, load_schemas, own_user, plan, plan_topics, raise_retention,
+        topics_by_name,
+    };
+
+    pub mod export {
+        pub use crate::tools::apply::export::{read, read_schemas};
+    }
+}
+
 pub mod checkpoint {
     pub use crate::tools::checkpoint::CheckpointOwner;
 }

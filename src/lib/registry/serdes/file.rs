@@ -88,6 +88,8 @@ pub struct SchemaFile {
     imports: Vec<(String, SourceFile)>,
     provided: Vec<Reference>,
     proto_path: Vec<PathBuf>,
+    /// What relative paths start from. It is empty for the current directory.
+    working_dir: PathBuf,
     /// Imports without a file. They are not an error if another file defines them.
     missing: Vec<String>,
 }
@@ -101,18 +103,20 @@ struct SourceFile {
 
 impl SchemaFile {
     /// Reads a file, or stdin for `-`. The type defaults to what the extension or the content
-    /// indicates.
-    /// Imports that `provided` names are not read from disk.
-    pub fn load(
+    /// indicates. Imports that `provided` names are not read from disk, and Protobuf imports are
+    /// looked up in `proto_path` first.
+    pub fn load_with_proto_path(
         path: &Path,
         schema_type: Option<SchemaType>,
         provided: &[Reference],
+        proto_path: &[PathBuf],
     ) -> Result<SchemaFile, SerdeError> {
-        SchemaFile::load_with_proto_path(path, schema_type, provided, &[])
+        SchemaFile::load_in(Path::new(""), path, schema_type, provided, proto_path)
     }
 
-    /// Like [`SchemaFile::load`], but looks up Protobuf imports in these directories first.
-    pub fn load_with_proto_path(
+    /// Like [`SchemaFile::load_with_proto_path`], as if `working_dir` were the current directory.
+    pub(crate) fn load_in(
+        working_dir: &Path,
         path: &Path,
         schema_type: Option<SchemaType>,
         provided: &[Reference],
@@ -121,7 +125,7 @@ impl SchemaFile {
         if let Some(directory) = proto_path.iter().find(|directory| !directory.is_dir()) {
             return Err(invalid(directory, &"the import path is not a directory"));
         }
-        let text = read(path).map_err(|error| invalid(path, &error))?;
+        let text = read(&working_dir.join(path)).map_err(|error| invalid(path, &error))?;
         let schema_type =
             schema_type.or(type_by_extension(path)).unwrap_or_else(|| type_by_content(path, &text));
         let mut file = SchemaFile {
@@ -130,6 +134,7 @@ impl SchemaFile {
             imports: vec![],
             provided: provided.to_vec(),
             proto_path: proto_path.to_vec(),
+            working_dir: working_dir.to_owned(),
             missing: vec![],
         };
         file.root = file.load_imports(path, text, &[])?;
@@ -281,9 +286,10 @@ impl SchemaFile {
         text: String,
         importers: &[&Path],
     ) -> Result<SourceFile, SerdeError> {
-        let absolute = path
+        let joined = self.working_dir.join(path);
+        let absolute = joined
             .canonicalize()
-            .or_else(|_| std::path::absolute(path))
+            .or_else(|_| std::path::absolute(&joined))
             .map_err(|error| invalid(path, &error))?;
 
         if importers.contains(&absolute.as_path()) {
@@ -305,8 +311,14 @@ impl SchemaFile {
             if self.provided.iter().any(|reference| reference.name == *name) {
                 continue;
             }
-            let found = imports::locate(self.schema_type, name, &absolute, &self.proto_path)
-                .and_then(|path| path.canonicalize().ok());
+            let found = imports::locate(
+                self.schema_type,
+                name,
+                &absolute,
+                &self.proto_path,
+                &self.working_dir,
+            )
+            .and_then(|path| path.canonicalize().ok());
             let found = found.filter(|found| *found != absolute);
             let loaded = self.imports.iter().find(|(known, _)| known == name);
             match (found, loaded) {

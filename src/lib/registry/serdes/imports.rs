@@ -30,12 +30,13 @@ pub(super) fn names(schema_type: SchemaType, text: &str) -> Result<Vec<String>, 
 }
 
 /// Returns the file for a name that `importer`, an absolute path, refers to. Protobuf imports are
-/// looked up in `proto_path` first.
+/// looked up in `proto_path` first, and in `working_dir` last.
 pub(super) fn locate(
     schema_type: SchemaType,
     name: &str,
     importer: &Path,
     proto_path: &[PathBuf],
+    working_dir: &Path,
 ) -> Option<PathBuf> {
     let directory = importer.parent()?;
     match schema_type {
@@ -43,7 +44,7 @@ pub(super) fn locate(
             .iter()
             .map(PathBuf::as_path)
             .chain(directory.ancestors())
-            .chain([Path::new(".")])
+            .chain([working_dir])
             .map(|root| root.join(name))
             .find(|path| path.is_file()),
         SchemaType::Json => Some(directory.join(name)).filter(|path| path.is_file()),

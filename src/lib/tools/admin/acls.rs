@@ -1,21 +1,17 @@
-//! Builds ACLs from names as users write them. A trailing `*` makes a name a prefix, and `*` alone
-//! is the wildcard.
+//! Checks, builds and displays ACLs with names as users write them.
 
 use std::net::IpAddr;
 
 use crate::client::{
-    Acl, AclEntry, AclOperation, Admin, ClientError, ErrorCode, PatternType, Permission,
-    ResourceKind,
+    Acl, AclOperation, Admin, ClientError, ErrorCode, PatternType, Permission, ResourceKind,
 };
+pub use crate::resources::acl_names::{ANY, USER_PREFIX, principal_of};
+use crate::resources::acl_names::{applies_to, combinations, pattern};
 use crate::tools::ToolError;
 use crate::types::TopicName;
 
-/// The wildcard for users, hosts and resource names.
-pub const ANY: &str = "*";
 /// A literal `*`. Other clients can create a literal pattern that ends with one.
 pub const ESCAPED_STAR: &str = "\\*";
-/// The prefix of a user principal.
-pub const USER_PREFIX: &str = "User:";
 
 /// Fetches all ACLs. Brokers without an authorizer have none.
 pub async fn fetch_if_enabled(admin: &Admin) -> Result<Vec<Acl>, ClientError> {
@@ -41,28 +37,7 @@ pub fn combine(
 ) -> Result<Vec<Acl>, ToolError> {
     check_operations(resources, operations)?;
     reject_unmatchable(principals, resources, host)?;
-    let mut acls = Vec::new();
-    for principal in principals {
-        for (kind, name) in resources {
-            let (name, pattern) = pattern(name);
-            let applicable = operations.iter().filter(|operation| applies_to(**operation, *kind));
-            acls.extend(applicable.map(|operation| {
-                let rule = AclEntry {
-                    principal: principal.clone(),
-                    host: host.to_owned(),
-                    operation: *operation,
-                    permission,
-                };
-                Acl { kind: *kind, name: name.to_owned(), pattern, rule }
-            }));
-        }
-    }
-    Ok(acls)
-}
-
-/// Returns the principal of a user. The `User:` prefix is optional.
-pub fn principal_of(user: &str) -> String {
-    if user.starts_with(USER_PREFIX) { user.to_owned() } else { format!("{USER_PREFIX}{user}") }
+    Ok(combinations(principals, resources, operations, host, permission))
 }
 
 /// Returns whether `acl` is for `principal`. Other clients can create ACLs for principals that are
@@ -191,16 +166,4 @@ fn reject_unmatchable(
         );
     }
     Ok(())
-}
-
-fn applies_to(operation: AclOperation, kind: ResourceKind) -> bool {
-    operation == AclOperation::All || kind.operations().contains(&operation)
-}
-
-/// Splits a name into an ACL's resource name and pattern type.
-fn pattern(name: &str) -> (&str, PatternType) {
-    match name.strip_suffix(ANY) {
-        Some("") | None => (name, PatternType::Literal),
-        Some(prefix) => (prefix, PatternType::Prefixed),
-    }
 }

@@ -13,6 +13,7 @@ use super::topic_config::policy_of;
 use crate::client::{
     Client, ClientError, Cluster, ConfigResource, Consumer, ErrorCode, Isolation, TopicInfo,
 };
+use crate::records::text::count_of;
 use crate::tools::Reporter;
 use crate::tools::offsets::{Watermarks, is_unknown_topic};
 use crate::tools::read::source::{Ranges, Source, SourceEvent};
@@ -272,4 +273,14 @@ fn is_state_record(key: &[u8], value: Option<&[u8]>) -> bool {
 /// Removes the envelope that Connect's JSON converter adds with `schemas.enable`.
 fn payload(json: &Value) -> &Value {
     json.get("schema").and(json.get("payload")).unwrap_or(json)
+}
+
+/// Counts and names topics that a pattern spares.
+pub fn describe_spared(spared: &[TopicName]) -> String {
+    const NAMES_MAX: usize = 10;
+    let mut names: Vec<&str> = spared.iter().take(NAMES_MAX).map(TopicName::as_str).collect();
+    if spared.len() > NAMES_MAX {
+        names.push("…");
+    }
+    format!("{} of other tools: {}", count_of(spared.len() as u64, "topic"), names.join(", "))
 }

@@ -3,74 +3,55 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use klog::client::{
-    Acl, AclOperation, ClientError, ConfigResource, ConfigSource, ErrorCode, LoginMechanism,
+use super::connection::Connection;
+use super::error::{ApplyError, Cause, failure};
+use super::plan::{Change, Failures, Plan, Stage, State};
+use super::selection::Selection;
+use crate::client::{
+    Acl, AclOperation, Client, ClientError, ConfigResource, ConfigSource, LoginMechanism,
     Permission, ResourceKind,
 };
-use klog::internal::client::CLUSTER_NAME;
-use klog::internal::cluster::{AclEntry, Binding};
-use klog::internal::tools::admin::acls::{
+use crate::records::text::count_of;
+use crate::resources::entries::{AclEntry, Binding};
+use crate::tools::admin::acls::{
     ANY, applies_to_user, combine, display_name, fetch_if_enabled, names_user, principal_of,
     user_of,
 };
-use klog::internal::tools::admin::topic_config::value_in;
-use klog::internal::types::split_host_port;
-
-use super::plan::{Change, Failures, Plan, Stage, State, failure};
-use super::selection::Selection;
-use crate::error::{self, Code, Failure};
-use crate::output::report::count_of;
-use crate::session::Session;
+use crate::tools::admin::topic_config::value_in;
+use crate::types::address::split_host_port;
 
 const ALLOWS_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 /// Returns the ACLs of one entry of a file.
-pub fn bindings(entry: &AclEntry) -> Result<Vec<Acl>, Failure> {
-    let checked = |acl: Acl| acl.checked().map_err(|error| Failure::usage(error.to_string()));
+pub fn bindings(entry: &AclEntry) -> Result<Vec<Acl>, ApplyError> {
+    let checked = |acl: Acl| acl.checked().map_err(|error| ApplyError::invalid(error.to_string()));
     if let Some(binding) = &entry.binding {
-        return Ok(vec![checked(binding.to_acl().map_err(Failure::usage)?)?]);
+        return Ok(vec![checked(binding.to_acl().map_err(ApplyError::invalid)?)?]);
     }
 
-    let principals: Vec<String> = entry.user.iter().map(|user| principal_of(user)).collect();
-    let kinds = [
-        (ResourceKind::Topic, &entry.topic),
-        (ResourceKind::Group, &entry.group),
-        (ResourceKind::TransactionalId, &entry.txn_id),
-    ];
-    let named = kinds
-        .into_iter()
-        .flat_map(|(kind, names)| names.iter().map(move |name| (kind, name.as_str())));
-    let resources: Vec<_> =
-        named.chain(entry.cluster.then_some((ResourceKind::Cluster, CLUSTER_NAME))).collect();
+    let principals = entry.principals();
+    let resources = entry.resources();
     if principals.is_empty() || resources.is_empty() {
-        return Err(Failure::usage(
+        return Err(ApplyError::invalid(
             "an ACL needs a 'user', and a 'topic', 'group', 'txn-id' or 'cluster: true'",
         ));
     }
 
-    let mut operations = Vec::new();
-    for name in entry.allow.iter().chain(&entry.deny) {
-        let operation = AclOperation::of_name(&name.to_ascii_lowercase().replace('_', "-"));
-        operations.push(operation.ok_or_else(|| {
-            Failure::usage(format!("unknown operation '{name}'"))
-                .hint("see 'klog acl add --help' for the operations")
-        })?);
-    }
-    let permission = if entry.deny.is_empty() { Permission::Allow } else { Permission::Deny };
-    let acls = combine(
-        &principals,
-        &resources,
-        &operations,
-        entry.from.as_deref().unwrap_or(ANY),
-        permission,
-    );
-    acls.map_err(|error| error::classify(&error.into()))?.into_iter().map(checked).collect()
+    let operations = entry.operations().map_err(|name| {
+        ApplyError::invalid(format!("unknown operation '{name}'"))
+            .hint("see 'klog acl add --help' for the operations")
+    })?;
+    let acls = combine(&principals, &resources, &operations, entry.host(), entry.permission())?;
+    acls.into_iter().map(checked).collect()
 }
 
 /// Returns the selected ACLs, with one entry for the operations of a user on a resource.
-pub fn export(session: &Session, selection: &Selection) -> anyhow::Result<Vec<AclEntry>> {
+pub fn export(
+    connection: &dyn Connection,
+    selection: &Selection,
+) -> Result<Vec<AclEntry>, ApplyError> {
     let mut groups = BTreeMap::new();
-    for acl in session.block_on(fetch_if_enabled(&session.client.admin()))? {
+    for acl in connection.block_on(fetch_if_enabled(&connection.client().admin()))? {
         if !selection.has(&display_name(&acl)) {
             continue;
         }
@@ -130,16 +111,16 @@ pub fn plan(
     declared: &BTreeSet<Acl>,
     pruned: Option<&Selection>,
     deleted_users: &BTreeSet<String>,
-) -> anyhow::Result<()> {
+) -> Result<(), ApplyError> {
     if declared.is_empty() && pruned.is_none() && deleted_users.is_empty() {
         return Ok(());
     }
-    let session = plan.session;
-    let admin = session.client.admin();
+    let connection = plan.connection;
+    let admin = connection.client().admin();
     let existing = if declared.is_empty() {
-        session.block_on(fetch_if_enabled(&admin))
+        connection.block_on(fetch_if_enabled(&admin))
     } else {
-        session.block_on(admin.describe_acls())
+        connection.block_on(admin.describe_acls())
     };
     let existing = BTreeSet::from_iter(existing?);
 
@@ -158,7 +139,7 @@ pub fn plan(
         .cloned()
         .collect();
     // No state in between may allow more than both ends do, or stop the requests that follow.
-    let own = own_user(session).map(|user| principal_of(&user));
+    let own = own_user(connection.client()).map(|user| principal_of(&user));
     let is_own = |acl: &Acl| own.as_ref().is_some_and(|own| concerns_admin(acl, own));
     added.sort_by_key(|acl| (!is_own(acl), acl.rule.permission == Permission::Allow));
     deleted.sort_by_key(|acl| acl.rule.permission == Permission::Deny);
@@ -189,11 +170,11 @@ pub fn plan(
         .filter(|acl| !gone.contains(acl))
         .chain(added.iter().filter(on_cluster))
         .collect();
-    match lockout(session, own.as_deref(), &before, &after) {
+    match lockout(connection, own.as_deref(), &before, &after) {
         Lockout::No => {}
         Lockout::Possible => plan.questions.push("Change the ACLs of the cluster, which locks you out unless they name you and your address, or you are a super user?".to_owned()),
         Lockout::Certain(user) => {
-            let failure = Failure::failed(Code::LockedOut, format!("the plan would lock out {user}, who could no longer change ACLs"));
+            let failure = ApplyError::new(Cause::LockedOut, format!("the plan would lock out {user}, who could no longer change ACLs"));
             let hint = format!("declare the ACL {{user: '{user}', cluster: true, allow: alter}} and no deny against it, or apply the file as another user");
             let changes = additions.iter_mut().zip(&added).chain(deletions.iter_mut().zip(&deleted));
             let mut changes: Vec<_> = changes.filter(|(_, acl)| on_cluster(acl)).collect();
@@ -209,13 +190,13 @@ pub fn plan(
     {
         plan.add(stage, changes, move |dry_run| {
             if dry_run {
-                return check_may_alter(session);
+                return check_may_alter(connection);
             }
-            let admin = session.client.admin();
+            let admin = connection.client().admin();
             let results = if stage == Stage::Acls {
-                session.block_on(admin.create_acls(&acls))
+                connection.block_on(admin.create_acls(&acls))
             } else {
-                session.block_on(admin.delete_acls(&acls))
+                connection.block_on(admin.delete_acls(&acls))
             };
             let errors: Vec<Option<ClientError>> = match results {
                 Ok(results) => results.into_iter().map(|(_, result)| result.err()).collect(),
@@ -232,20 +213,20 @@ pub fn plan(
 
 /// Fails the first change of a stage that needs `alter` on the cluster. Its requests have no mode
 /// that only validates.
-pub fn check_may_alter(session: &Session) -> Failures {
+pub fn check_may_alter(connection: &dyn Connection) -> Failures {
     // Some brokers do not report the operations.
     let operations =
-        session.block_on(session.client.admin().cluster_operations()).unwrap_or_default();
+        connection.block_on(connection.client().admin().cluster_operations()).unwrap_or_default();
     if operations.is_empty() || operations.contains(&AclOperation::Alter) {
         return Failures::new();
     }
     let message = "cannot change users or ACLs: that needs the operation 'alter' on the cluster";
-    [(0, Failure::failed(ErrorCode::ClusterAuthorizationFailed.into(), message))].into()
+    [(0, ApplyError::new(Cause::MayNotAlterCluster, message))].into()
 }
 
 /// Returns the name that the brokers know this client by, unless a certificate or token decides it.
-pub fn own_user(session: &Session) -> Option<String> {
-    let security = &session.client.config().security;
+pub fn own_user(client: &Client) -> Option<String> {
+    let security = &client.config().security;
     match security.mechanism {
         _ if !security.login => (!security.tls).then(|| "ANONYMOUS".to_owned()),
         Some(LoginMechanism::OAuthBearer | LoginMechanism::MskIam) => None,
@@ -262,18 +243,18 @@ enum Lockout<'a> {
 
 /// Compares the ACLs of the cluster resource `before` and `after` the plan.
 fn lockout<'a>(
-    session: &Session,
+    connection: &dyn Connection,
     own: Option<&'a str>,
     before: &[&Acl],
     after: &[&Acl],
 ) -> Lockout<'a> {
-    let rules = |acls: &[&Acl]| -> Vec<klog::client::AclEntry> {
+    let rules = |acls: &[&Acl]| -> Vec<crate::client::AclEntry> {
         let own = acls.iter().filter(|acl| own.is_some_and(|own| concerns_admin(acl, own)));
         own.map(|acl| acl.rule.clone()).collect()
     };
     let old = rules(before);
     let new = rules(after);
-    let allows = |rules: &[klog::client::AclEntry], host: &str| {
+    let allows = |rules: &[crate::client::AclEntry], host: &str| {
         let mut rules =
             rules.iter().filter(|rule| rule.host == ANY || is_same_address(&rule.host, host));
         !rules.clone().any(|rule| rule.permission == Permission::Deny)
@@ -282,7 +263,7 @@ fn lockout<'a>(
     // NAT can change the address that a remote broker sees, so the client may have any of these.
     let mut hosts: Vec<&str> =
         old.iter().chain(&new).map(|rule| rule.host.as_str()).chain([ANY]).collect();
-    let cluster = session.client.cluster();
+    let cluster = connection.client().cluster();
     let address = cluster.brokers.values().find_map(|broker| split_host_port(&broker.address));
     match address.map(|(host, _)| host) {
         Some("127.0.0.1" | "localhost") => hosts = vec!["127.0.0.1"],
@@ -298,9 +279,10 @@ fn lockout<'a>(
 
     // Apache Kafka lists these two configs if they are set, but hides their values.
     let broker = cluster.brokers.keys().next().copied();
-    let admin = session.client.admin();
-    let configs = broker
-        .and_then(|id| session.block_on(admin.try_configs_of(ConfigResource::broker(id), false)));
+    let admin = connection.client().admin();
+    let configs = broker.and_then(|id| {
+        connection.block_on(admin.try_configs_of(ConfigResource::broker(id), false))
+    });
     let value = |name| value_in(configs.as_deref()?, name);
     let is_set = |name| {
         configs.as_ref().is_none_or(|all| {

@@ -1,25 +1,19 @@
-//! Reads the files of `klog apply`, and merges them. A later file overrides an earlier one, key by
-//! key.
+//! Merges what several files declare. A later file overrides an earlier one, key by key.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
-use klog::client::{Acl, QuotaOwner};
-use klog::cluster::Topic;
-use klog::internal::cluster::{Resources, SchemaEntry, TopicMap, User};
-use klog::internal::config::text;
-
-use super::{Kind, acls, topics};
-use crate::cmd::cluster::secrets;
-use crate::error::Failure;
+use super::error::ApplyError;
+use super::{acls, topics};
+use crate::client::{Acl, QuotaOwner};
+use crate::resources::entries::{SchemaEntry, User};
+use crate::resources::topics::Topic;
+use crate::resources::{Resources, TopicMap};
 
 /// What all files declare together. A kind is `None` if no file has its key.
 #[derive(Default)]
 pub struct Declared {
     pub topics: Option<topics::Declared>,
-    /// Their passwords are resolved.
     pub users: Option<BTreeMap<String, User>>,
     pub acls: Option<BTreeSet<Acl>>,
     pub quotas: Option<BTreeMap<QuotaOwner, BTreeMap<String, f64>>>,
@@ -27,86 +21,18 @@ pub struct Declared {
     /// Each with the directory that its file is relative to.
     pub schemas: Option<Vec<(SchemaEntry, PathBuf)>>,
     pub local_keys: BTreeSet<&'static str>,
-    /// The files without any key.
-    pub empty_files: Vec<PathBuf>,
     /// The file that has each user's password.
     password_files: BTreeMap<String, PathBuf>,
 }
 
-/// Reads a file, or stdin for `-`.
-pub fn read_text(path: &Path) -> anyhow::Result<String> {
-    let mut bytes = Vec::new();
-    let text = if path == "-" {
-        io::stdin().read_to_end(&mut bytes).and_then(|_| text::decode(&bytes))
-    } else {
-        text::read(path)
-    };
-    text.with_context(|| path.display().to_string())
-}
-
-/// Reads files and directories, and leaves out the kinds in `without`.
-pub fn read(paths: &[PathBuf], without: &[Kind]) -> anyhow::Result<Declared> {
-    let mut declared = Declared::default();
-    for path in paths {
-        for file in if path.is_dir() { files_in(path)? } else { vec![path.clone()] } {
-            let in_file = |failure: Failure| Failure {
-                message: format!("{}: {}", file.display(), failure.message),
-                ..failure
-            };
-            let mut resources =
-                Resources::parse(&read_text(&file)?).map_err(Failure::usage).map_err(in_file)?;
-            if resources.is_empty() {
-                declared.empty_files.push(file.clone());
-            }
-            for kind in without {
-                kind.remove_from(&mut resources);
-            }
-            declared.merge(resources, &file).map_err(in_file)?;
-        }
-    }
-
-    // Only now, because the reference in an overridden password may not resolve.
-    for (name, user) in declared.users.iter_mut().flatten() {
-        let Some(file) = declared.password_files.get(name) else { continue };
-        user.resolve_password(&|password| secrets::substitute(password, directory_of(file)))
-            .map_err(|why| {
-                Failure::usage(format!("{}: the password of '{name}': {why}", file.display()))
-            })?;
-    }
-    Ok(declared)
-}
-
-/// Returns the YAML files of a directory, sorted by name.
-fn files_in(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let entries = directory.read_dir().and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    let mut files = BTreeSet::new();
-    for entry in entries.with_context(|| directory.display().to_string())? {
-        let name = entry.file_name().to_string_lossy().to_ascii_lowercase();
-        if !name.starts_with('.') && (name.ends_with(".yaml") || name.ends_with(".yml")) {
-            files.insert(entry.path());
-        }
-    }
-    if files.is_empty() {
-        let message = format!("{} has no .yaml or .yml file", directory.display());
-        return Err(Failure::usage(message).hint("give each subdirectory its own -f").into());
-    }
-    Ok(files.into_iter().collect())
-}
-
-fn directory_of(file: &Path) -> &Path {
-    file.parent().unwrap_or(Path::new(""))
-}
-
 impl Declared {
-    pub(super) fn merge(&mut self, resources: Resources, file: &Path) -> Result<(), Failure> {
+    /// Adds the keys of `file`.
+    pub fn merge(&mut self, resources: Resources, file: &Path) -> Result<(), ApplyError> {
         let Resources { local_keys, topics, users, acls, quotas, group_configs, schemas, sasl: _ } =
             resources;
         self.local_keys.extend(local_keys);
         let in_entry = |key: &'static str, index: usize| {
-            move |failure: Failure| Failure {
-                message: format!("{key}[{index}]: {}", failure.message),
-                ..failure
-            }
+            move |error: ApplyError| error.context(format!("{key}[{index}]"))
         };
 
         if let Some(TopicMap(topics)) = topics {
@@ -124,8 +50,10 @@ impl Declared {
         if let Some(entries) = quotas {
             let all = self.quotas.get_or_insert_default();
             for (index, entry) in entries.iter().enumerate() {
-                let owner =
-                    entry.owner().map_err(Failure::usage).map_err(in_entry("quotas", index))?;
+                let owner = entry
+                    .owner()
+                    .map_err(ApplyError::invalid)
+                    .map_err(in_entry("quotas", index))?;
                 all.entry(owner).or_default().extend(entry.limits());
             }
         }
@@ -141,10 +69,31 @@ impl Declared {
         Ok(())
     }
 
-    fn merge_topics(&mut self, topics: &[Topic]) -> Result<(), Failure> {
+    /// Replaces each password with the result of `resolve`, which receives it as written, and the
+    /// directory of its file. Call it after the last merge, because the reference in an overridden
+    /// password may not resolve.
+    pub fn resolve_passwords(
+        &mut self,
+        resolve: &dyn Fn(&str, &Path) -> Result<String, String>,
+    ) -> Result<(), ApplyError> {
+        for (name, user) in self.users.iter_mut().flatten() {
+            let Some(file) = self.password_files.get(name) else { continue };
+            user.resolve_password(&|password| resolve(password, directory_of(file))).map_err(
+                |why| {
+                    ApplyError::invalid(format!(
+                        "{}: the password of '{name}': {why}",
+                        file.display()
+                    ))
+                },
+            )?;
+        }
+        Ok(())
+    }
+
+    fn merge_topics(&mut self, topics: &[Topic]) -> Result<(), ApplyError> {
         let all = self.topics.get_or_insert_default();
-        for (name, mut topic) in
-            topics::by_name(topics).map_err(|error| Failure::usage(error.to_string()))?
+        for (name, mut topic) in topics::topics_by_name(topics)
+            .map_err(|error| ApplyError::invalid(error.to_string()))?
         {
             if let Some(mut earlier) = all.remove(&name) {
                 topic.partitions = topic.partitions.or(earlier.partitions);
@@ -198,4 +147,8 @@ impl Declared {
         }
         all.extend(schemas.into_iter().map(|entry| (entry, directory_of(file).to_owned())));
     }
+}
+
+fn directory_of(file: &Path) -> &Path {
+    file.parent().unwrap_or(Path::new(""))
 }

@@ -4,33 +4,36 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use klog::client::{AlterConfig, AlterOp, ClientError, ConfigResource, ConfigSource, QuotaOwner};
-use klog::internal::client::concurrently;
-use klog::internal::cluster::{GroupConfigs, QuotaEntry};
-use klog::internal::config::{self, Scope};
-
 use super::acls::is_same_address;
-use super::plan::{Change, Failures, Plan, Stage, failure};
+use super::connection::Connection;
+use super::error::{ApplyError, failure};
+use super::plan::{Change, Failures, Plan, Stage};
 use super::selection::Selection;
-use crate::cmd::quota::{check_names, describe_entity};
-use crate::error::Failure;
-use crate::session::Session;
+use crate::client::concurrently;
+use crate::client::{AlterConfig, AlterOp, ClientError, ConfigResource, ConfigSource, QuotaOwner};
+use crate::config::{self, Scope};
+use crate::resources::configs::GroupConfigs;
+use crate::resources::entries::QuotaEntry;
+use crate::tools::admin::quotas::{check_names, describe_entity};
 
 type Values<V> = BTreeMap<String, V>;
 /// The new value of each key that differs. `None` removes it.
 type Edits<V> = Vec<(String, Option<V>)>;
 
-pub fn export_quotas(session: &Session, selection: &Selection) -> anyhow::Result<Vec<QuotaEntry>> {
-    let mut quotas = fetch_quotas(session)?;
+pub fn export_quotas(
+    connection: &dyn Connection,
+    selection: &Selection,
+) -> Result<Vec<QuotaEntry>, ApplyError> {
+    let mut quotas = fetch_quotas(connection)?;
     quotas.retain(|owner, _| has_entity(selection, owner));
     Ok(quotas.iter().map(|(owner, limits)| QuotaEntry::new(owner, limits)).collect())
 }
 
 pub fn export_group_configs(
-    session: &Session,
+    connection: &dyn Connection,
     selection: &Selection,
-) -> anyhow::Result<BTreeMap<String, GroupConfigs>> {
-    let mut groups = fetch_group_configs(session, &select_groups(session, selection)?)?;
+) -> Result<BTreeMap<String, GroupConfigs>, ApplyError> {
+    let mut groups = fetch_group_configs(connection, &select_groups(connection, selection)?)?;
     groups.retain(|_, configs| !configs.is_empty());
     Ok(groups.into_iter().map(|(group, configs)| (group, GroupConfigs(configs))).collect())
 }
@@ -39,12 +42,12 @@ pub fn plan_quotas(
     plan: &mut Plan<'_>,
     declared: &BTreeMap<QuotaOwner, Values<f64>>,
     pruned: Option<&Selection>,
-) -> anyhow::Result<()> {
+) -> Result<(), ApplyError> {
     if declared.is_empty() && pruned.is_none() {
         return Ok(());
     }
-    let session = plan.session;
-    let existing = fetch_quotas(session)?;
+    let connection = plan.connection;
+    let existing = fetch_quotas(connection)?;
     let mut respelled: BTreeMap<QuotaOwner, Values<f64>> = BTreeMap::new();
     for (owner, limits) in declared {
         respelled.entry(as_stored(owner, &existing)?.clone()).or_default().extend(limits.clone());
@@ -55,10 +58,10 @@ pub fn plan_quotas(
     let (changes, edits) =
         compare(declared, &existing, is_pruned, describe_entity, |_, a, b| a == b);
     plan.add(Stage::Quotas, changes, move |dry_run| {
-        let admin = session.client.admin();
+        let admin = connection.client().admin();
         let requests =
             edits.iter().map(|(owner, limits)| admin.alter_quotas(owner, limits, dry_run));
-        failures(&edits, session.block_on(concurrently(requests)), describe_entity)
+        failures(&edits, connection.block_on(concurrently(requests)), describe_entity)
     });
     Ok(())
 }
@@ -67,12 +70,12 @@ pub fn plan_group_configs(
     plan: &mut Plan<'_>,
     declared: &BTreeMap<String, Values<String>>,
     pruned: Option<&Selection>,
-) -> anyhow::Result<()> {
-    let session = plan.session;
+) -> Result<(), ApplyError> {
+    let connection = plan.connection;
     let mut groups =
-        pruned.map_or(Ok(Vec::new()), |selection| select_groups(session, selection))?;
+        pruned.map_or(Ok(Vec::new()), |selection| select_groups(connection, selection))?;
     groups.extend(declared.keys().cloned());
-    let existing = fetch_group_configs(session, &groups)?;
+    let existing = fetch_group_configs(connection, &groups)?;
     let is_pruned = |group: &String| pruned.is_some_and(|selection| selection.has(group));
     let is_equal = |key: &str, a: &String, b: &String| {
         let parsed = |text| config::check(Scope::Group, key, text).ok();
@@ -80,7 +83,7 @@ pub fn plan_group_configs(
     };
     let (changes, edits) = compare(declared, &existing, is_pruned, String::clone, is_equal);
     plan.add(Stage::GroupConfigs, changes, move |dry_run| {
-        let admin = session.client.admin();
+        let admin = connection.client().admin();
         let requests = edits.iter().map(async |(group, configs)| {
             let change = |(name, value): &(String, Option<String>)| AlterConfig {
                 name: name.clone(),
@@ -90,7 +93,7 @@ pub fn plan_group_configs(
                 .alter_group_configs(group, &Vec::from_iter(configs.iter().map(change)), dry_run)
                 .await
         });
-        failures(&edits, session.block_on(concurrently(requests)), |_| {
+        failures(&edits, connection.block_on(concurrently(requests)), |_| {
             "cannot change group configs".to_owned()
         })
     });
@@ -165,7 +168,7 @@ fn failures<O, V>(
 fn as_stored<'a>(
     owner: &'a QuotaOwner,
     existing: &'a BTreeMap<QuotaOwner, Values<f64>>,
-) -> Result<&'a QuotaOwner, Failure> {
+) -> Result<&'a QuotaOwner, ApplyError> {
     if existing.contains_key(owner) {
         return Ok(owner);
     }
@@ -173,7 +176,7 @@ fn as_stored<'a>(
     let address_of = |owner: &'a QuotaOwner| owner.get("ip")?.as_deref();
     let Some(address) = address_of(owner) else { return Ok(owner) };
     if address.parse::<IpAddr>().is_err() {
-        return Err(Failure::usage(format!(
+        return Err(ApplyError::invalid(format!(
             "invalid ip '{address}': expected an address such as 10.0.0.7"
         )));
     }
@@ -188,16 +191,24 @@ fn has_entity(selection: &Selection, owner: &QuotaOwner) -> bool {
         || owner.values().all(|name| name.as_ref().is_some_and(|name| selection.has(name)))
 }
 
-fn fetch_quotas(session: &Session) -> Result<BTreeMap<QuotaOwner, Values<f64>>, ClientError> {
-    let quotas = session.block_on(session.client.admin().describe_quotas(&QuotaOwner::new()))?;
+fn fetch_quotas(
+    connection: &dyn Connection,
+) -> Result<BTreeMap<QuotaOwner, Values<f64>>, ClientError> {
+    let quotas =
+        connection.block_on(connection.client().admin().describe_quotas(&QuotaOwner::new()))?;
     Ok(quotas.into_iter().collect())
 }
 
-fn select_groups(session: &Session, selection: &Selection) -> Result<Vec<String>, ClientError> {
-    match session.block_on(session.client.admin().groups_with_configs()) {
+fn select_groups(
+    connection: &dyn Connection,
+    selection: &Selection,
+) -> Result<Vec<String>, ClientError> {
+    match connection.block_on(connection.client().admin().groups_with_configs()) {
         Ok(groups) => Ok(groups.into_iter().filter(|group| selection.has(group)).collect()),
         Err(error) if error.is_unsupported() => {
-            session.out.info("these brokers cannot list group configs, which Kafka can from 4.1");
+            connection
+                .reporter()
+                .info("these brokers cannot list group configs, which Kafka can from 4.1");
             Ok(Vec::new())
         }
         Err(error) => Err(error),
@@ -206,13 +217,13 @@ fn select_groups(session: &Session, selection: &Selection) -> Result<Vec<String>
 
 /// Returns the configs that are set on each group itself.
 fn fetch_group_configs(
-    session: &Session,
+    connection: &dyn Connection,
     groups: &[String],
 ) -> Result<BTreeMap<String, Values<String>>, ClientError> {
     let resources: Vec<_> = groups.iter().map(|group| ConfigResource::group(group)).collect();
     let mut existing = BTreeMap::new();
     for (resource, entries) in
-        session.block_on(session.client.admin().describe_configs(&resources, false))?
+        connection.block_on(connection.client().admin().describe_configs(&resources, false))?
     {
         let own = entries?.into_iter().filter(|entry| entry.source == ConfigSource::Group);
         existing.insert(resource.name, own.filter_map(|it| Some((it.name, it.value?))).collect());

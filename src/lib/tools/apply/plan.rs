@@ -2,15 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Kind;
-use crate::args::ConfirmArgs;
-use crate::cmd::topic::confirm_or_preview;
-use crate::error::{self, Failure};
-use crate::output::report::Row;
-use crate::session::Session;
+use super::connection::Connection;
+use super::error::ApplyError;
+use super::kind::Kind;
 
 /// The failure of each change of a stage that was not made, by its index.
-pub type Failures = BTreeMap<usize, Failure>;
+pub type Failures = BTreeMap<usize, ApplyError>;
 
 /// Changes that are sent together. A stage runs only if all earlier ones have succeeded.
 ///
@@ -48,7 +45,7 @@ pub enum State {
     Unknown,
     Validated,
     Done,
-    Failed(Failure),
+    Failed(ApplyError),
 }
 
 struct Batch<'a> {
@@ -58,7 +55,7 @@ struct Batch<'a> {
 }
 
 pub struct Plan<'a> {
-    pub session: &'a Session,
+    pub(super) connection: &'a dyn Connection,
     /// What the user must confirm.
     pub questions: Vec<String>,
     /// The topics that must not be recreated while the user answers.
@@ -67,7 +64,7 @@ pub struct Plan<'a> {
 }
 
 impl Change {
-    pub fn new(
+    pub(super) fn new(
         name: impl Into<String>,
         what: impl Into<String>,
         from: Option<String>,
@@ -85,7 +82,7 @@ impl Change {
     }
 
     /// Marks a change that cannot be made, which stops the whole plan.
-    pub fn refused(self, failure: Failure) -> Change {
+    pub(super) fn refused(self, failure: ApplyError) -> Change {
         Change { state: State::Failed(failure), ..self }
     }
 }
@@ -104,11 +101,11 @@ impl Stage {
 }
 
 impl<'a> Plan<'a> {
-    pub fn new(session: &'a Session) -> Plan<'a> {
-        Plan { session, questions: Vec::new(), topics: BTreeSet::new(), stages: BTreeMap::new() }
+    pub(super) fn new(connection: &'a dyn Connection) -> Plan<'a> {
+        Plan { connection, questions: Vec::new(), topics: BTreeSet::new(), stages: BTreeMap::new() }
     }
 
-    pub fn add(
+    pub(super) fn add(
         &mut self,
         stage: Stage,
         mut changes: Vec<Change>,
@@ -131,24 +128,14 @@ impl<'a> Plan<'a> {
     }
 
     pub fn has_failed(&self) -> bool {
-        self.changes().any(|change| matches!(change.state, State::Failed(_)))
+        self.failures().next().is_some()
     }
 
-    /// Asks the questions, if there are any, below a table with a `row` for each change.
-    pub fn confirm<R: Row>(
-        &self,
-        confirm: ConfirmArgs,
-        row: impl Fn(&Change) -> R,
-    ) -> anyhow::Result<()> {
-        let out = self.session.out;
-        if self.questions.is_empty() {
-            return Ok(());
-        }
-        if !confirm.yes && !out.json && !out.dry_run {
-            out.print_rows(self.changes().map(row))?;
-        }
-        let topics = self.topics.iter().map(String::as_str).collect();
-        Ok(confirm_or_preview(self.session, &self.questions.join(" "), confirm, &topics)?)
+    pub fn failures(&self) -> impl Iterator<Item = &ApplyError> {
+        self.changes().filter_map(|change| match &change.state {
+            State::Failed(error) => Some(error),
+            State::Planned | State::Unknown | State::Validated | State::Done => None,
+        })
     }
 
     /// Has the cluster check every stage, so that all problems are reported at once.
@@ -179,9 +166,4 @@ impl Batch<'_> {
             }
         }
     }
-}
-
-/// Classifies the error of a change, and says which change it was.
-pub fn failure(context: impl Into<String>, error: impl Into<anyhow::Error>) -> Failure {
-    error::classify(&error.into().context(context.into()))
 }

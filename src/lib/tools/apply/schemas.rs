@@ -3,30 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use klog::internal::cluster::SchemaEntry;
-use klog::internal::registry::plan::{
-    DeclaredReference, DeclaredSchema, DeclaredText, History, Pin, SchemaChange, SchemaPlan,
-    SchemaStep, histories,
-};
-use klog::internal::registry::serdes::SchemaFile;
-use klog::internal::registry::{
+use super::error::{ApplyError, Cause, failure};
+use super::plan::{Change, Failures, Plan, Stage};
+use super::selection::Selection;
+use crate::records::text::list_of;
+use crate::registry::declared::{DeclaredReference, DeclaredSchema, DeclaredText, Pin};
+use crate::registry::plan::{History, SchemaChange, SchemaPlan, SchemaStep, histories};
+use crate::registry::selectors::{SCHEMA_TYPES, parse_reference};
+use crate::registry::serdes::SchemaFile;
+use crate::registry::{
     Reference, RegistryClient, RegistryError, Version, compatibility_level, relative_to,
 };
-use klog::internal::schema::SchemaType;
-
-use super::plan::{Change, Failures, Plan, Stage, failure};
-use super::selection::Selection;
-use crate::cmd::schema::{SCHEMA_TYPES, parse_reference};
-use crate::error::{Code, Failure};
-use crate::output::Output;
-use crate::output::report::list_of;
+use crate::resources::entries::SchemaEntry;
+use crate::schema::SchemaType;
+use crate::tools::Reporter;
 
 /// Returns each version of the selected subjects, and of those that they reference.
 pub fn export(
     registry: &RegistryClient,
     selection: &Selection,
-    out: Output,
-) -> anyhow::Result<Vec<SchemaEntry>> {
+    reporter: &dyn Reporter,
+) -> Result<Vec<SchemaEntry>, ApplyError> {
     let mut selected = registry.subjects(false)?;
     selected.retain(|subject| selection.has(subject));
     let subjects = with_references(registry, selected)?;
@@ -34,7 +31,7 @@ pub fn export(
     let mut entries = Vec::new();
     for (subject, History { versions, level, encrypts }) in subjects {
         if encrypts {
-            out.warn(format!("the export lacks the encryption rules of subject '{subject}'"));
+            reporter.warn(&format!("the export lacks the encryption rules of subject '{subject}'"));
         }
         let latest = versions.last().map(|(version, _)| *version);
         for (version, text) in versions {
@@ -74,12 +71,16 @@ fn with_references(
     Ok(subjects)
 }
 
-/// Reads the files of the entries. Each import becomes an entry of its own.
-pub fn load(entries: &[(SchemaEntry, PathBuf)]) -> Result<Vec<DeclaredSchema>, Failure> {
+/// Reads the files of the entries. Each import becomes an entry of its own. Relative paths start
+/// from `working_dir`, which is empty for the current directory.
+pub fn load_schemas(
+    entries: &[(SchemaEntry, PathBuf)],
+    working_dir: &Path,
+) -> Result<Vec<DeclaredSchema>, ApplyError> {
     let mut declared = Vec::new();
     for (entry, directory) in entries {
         let subject = &entry.subject;
-        let schema = load_entry(entry, directory, &mut declared)
+        let schema = load_entry(entry, directory, working_dir, &mut declared)
             .map_err(|error| cannot_register(subject, error))?;
         declared.push(schema);
     }
@@ -89,27 +90,30 @@ pub fn load(entries: &[(SchemaEntry, PathBuf)]) -> Result<Vec<DeclaredSchema>, F
 fn load_entry(
     entry: &SchemaEntry,
     directory: &Path,
+    working_dir: &Path,
     imports: &mut Vec<DeclaredSchema>,
-) -> Result<DeclaredSchema, Failure> {
+) -> Result<DeclaredSchema, ApplyError> {
     let level = entry
         .compatibility
         .as_deref()
         .map(compatibility_level)
         .transpose()
-        .map_err(Failure::usage)?;
+        .map_err(ApplyError::invalid)?;
     let schema_type = entry.r#type.as_deref().map(|name| {
         let known = SCHEMA_TYPES
             .iter()
             .find(|(known, _)| known.eq_ignore_ascii_case(name))
             .map(|(_, it)| *it);
         known.ok_or_else(|| {
-            Failure::usage(format!("invalid type '{name}': expected avro, protobuf or json-schema"))
+            ApplyError::invalid(format!(
+                "invalid type '{name}': expected avro, protobuf or json-schema"
+            ))
         })
     });
     let schema_type = schema_type.transpose()?;
     let mut references = Vec::new();
     for text in &entry.reference {
-        let (name, (subject, version)) = parse_reference(text)?;
+        let (name, (subject, version)) = parse_reference(text).map_err(ApplyError::invalid)?;
         let pin = if let Some(Version::Number(number)) = version {
             Pin::Version(number)
         } else {
@@ -127,7 +131,13 @@ fn load_entry(
                 version: -1,
             };
             let provided: Vec<Reference> = references.iter().map(named).collect();
-            let file = SchemaFile::load(&directory.join(file), schema_type, &provided)?;
+            let file = SchemaFile::load_in(
+                working_dir,
+                &directory.join(file),
+                schema_type,
+                &provided,
+                &[],
+            )?;
             Some(file.declare(&entry.subject, references, imports))
         }
         (None, Some(schema)) => Some(DeclaredText {
@@ -146,7 +156,7 @@ pub fn plan<'a>(
     registry: &'a RegistryClient,
     declared: &[DeclaredSchema],
     pruned: Option<&Selection>,
-) -> anyhow::Result<()> {
+) -> Result<(), ApplyError> {
     let is_pruned = |subject: &str| pruned.is_some_and(|selection| selection.has(subject));
     let schemas = SchemaPlan::new(registry, declared, &is_pruned)?;
     let all = if pruned.is_some() { registry.subjects(false)? } else { Vec::new() };
@@ -156,9 +166,9 @@ pub fn plan<'a>(
         let needed = with_references(registry, kept)?;
         let spared = Vec::from_iter(deleted.extract_if(.., |subject| needed.contains_key(subject)));
         if !spared.is_empty() {
-            plan.session
-                .out
-                .info(format!("--prune keeps the referenced subjects {}", list_of(spared)));
+            plan.connection
+                .reporter()
+                .info(&format!("--prune keeps the referenced subjects {}", list_of(spared)));
         }
     }
 
@@ -172,7 +182,7 @@ pub fn plan<'a>(
                 "subject '{}' was not changed because an earlier step failed",
                 step.subject
             );
-            (index, Failure::failed(Code::Failed, message))
+            (index, ApplyError::new(Cause::Skipped, message))
         };
         let mut failures: Failures =
             schemas.steps.iter().enumerate().skip(index).map(skipped).collect();
@@ -224,6 +234,6 @@ fn delete(registry: &RegistryClient, subjects: &[String]) -> Failures {
     }
 }
 
-fn cannot_register(subject: &str, error: impl Into<anyhow::Error>) -> Failure {
+fn cannot_register(subject: &str, error: impl Into<ApplyError>) -> ApplyError {
     failure(format!("cannot register subject '{subject}'"), error)
 }

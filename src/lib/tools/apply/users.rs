@@ -2,24 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klog::client::{Admin, ClientError, Mechanism, Password, ScramCredential};
-use klog::internal::client::try_concurrently;
-use klog::internal::cluster::{GENERATED_USER, User};
-use klog::internal::tools::admin::users::{self, new_credentials};
-
 use super::acls::{check_may_alter, own_user};
-use super::plan::{Change, Failures, Plan, Stage, State, failure};
+use super::connection::Connection;
+use super::error::{ApplyError, Cause, failure};
+use super::plan::{Change, Failures, Plan, Stage, State};
 use super::selection::Selection;
-use crate::error::{Code, Failure};
-use crate::output::report::list_of;
-use crate::session::Session;
+use crate::client::try_concurrently;
+use crate::client::{Admin, ClientError, Mechanism, Password, ScramCredential};
+use crate::records::text::list_of;
+use crate::resources::entries::User;
+use crate::tools::admin::users::{self, new_credentials};
 
 type Existing = BTreeMap<String, Vec<ScramCredential>>;
 
 /// Returns the selected users. A mechanism or iteration count that is the default is left out.
-pub fn export(session: &Session, selection: &Selection) -> anyhow::Result<Vec<User>> {
+pub fn export(connection: &dyn Connection, selection: &Selection) -> Result<Vec<User>, ApplyError> {
     let default = new_credentials(&[], None, None)[0].iterations;
-    let existing = fetch(session)?;
+    let existing = fetch(connection)?;
     let declaration = |name: String| {
         let credentials = &existing[&name];
         let iterations = credentials.first().map(|first| first.iterations);
@@ -36,7 +35,7 @@ pub fn export(session: &Session, selection: &Selection) -> anyhow::Result<Vec<Us
             name,
         }
     };
-    Ok(select(session, &existing, selection).into_iter().map(declaration).collect())
+    Ok(select(connection, &existing, selection).into_iter().map(declaration).collect())
 }
 
 /// Adds the differences to `plan`, and returns the users that it deletes.
@@ -44,33 +43,33 @@ pub fn plan<'a>(
     plan: &mut Plan<'a>,
     declared: &'a BTreeMap<String, User>,
     pruned: Option<&Selection>,
-) -> anyhow::Result<BTreeSet<String>> {
+) -> Result<BTreeSet<String>, ApplyError> {
     if declared.is_empty() && pruned.is_none() {
         return Ok(BTreeSet::new());
     }
-    let session = plan.session;
-    let existing = fetch(session)?;
+    let connection = plan.connection;
+    let existing = fetch(connection)?;
     plan_passwords(plan, declared, &existing)?;
 
     let Some(selection) = pruned else { return Ok(BTreeSet::new()) };
     selection.note(declared.keys().map(String::as_str));
-    let mut deleted = select(session, &existing, selection);
+    let mut deleted = select(connection, &existing, selection);
     deleted.retain(|name| !declared.contains_key(name));
     if !deleted.is_empty() {
         plan.questions.push(format!("Delete the users {}?", list_of(&deleted)));
     }
     let deletion = |name: &String| {
         let change = Change::new(name, "delete", Some(describe(&existing[name])), None);
-        unless_own(session, change, "declare the user in the file, or narrow --prune")
+        unless_own(connection, change, "declare the user in the file, or narrow --prune")
     };
     let names = deleted.clone();
     plan.add(Stage::DeleteUsers, deleted.iter().map(deletion).collect(), move |dry_run| {
         if dry_run {
-            return check_may_alter(session);
+            return check_may_alter(connection);
         }
-        let admin = session.client.admin();
+        let admin = connection.client().admin();
         let delete = |(index, name): (usize, &String)| {
-            let error = session.block_on(users::delete(&admin, name, None, false)).err()?;
+            let error = connection.block_on(users::delete(&admin, name, None, false)).err()?;
             Some((index, failure(format!("cannot delete user '{name}'"), error)))
         };
         names.iter().enumerate().filter_map(delete).collect()
@@ -82,13 +81,13 @@ fn plan_passwords<'a>(
     plan: &mut Plan<'a>,
     declared: &'a BTreeMap<String, User>,
     existing: &Existing,
-) -> anyhow::Result<()> {
-    let session = plan.session;
-    let admin = session.client.admin();
+) -> Result<(), ApplyError> {
+    let connection = plan.connection;
+    let admin = connection.client().admin();
     let credentials_of = |name: &str| existing.get(name).map_or(&[][..], Vec::as_slice);
     let checks =
         declared.values().map(|user| has_password(&admin, user, credentials_of(&user.name)));
-    let compared = session.block_on(try_concurrently(checks))?;
+    let compared = connection.block_on(try_concurrently(checks))?;
 
     let mut changes = Vec::new();
     let mut updates: Vec<Option<(&str, Vec<ScramCredential>, &Password)>> = Vec::new();
@@ -111,8 +110,8 @@ fn plan_passwords<'a>(
         };
         let is_planned = matches!(change.state, State::Planned);
         if is_planned && user.password.is_none() {
-            let failure = Failure::failed(
-                Code::Password,
+            let failure = ApplyError::new(
+                Cause::NoPassword,
                 format!(
                     "user '{name}' needs a password, because the cluster lacks its credentials"
                 ),
@@ -122,8 +121,11 @@ fn plan_passwords<'a>(
             )));
         } else if is_planned && !current.is_empty() && has_password != Some(true) {
             replaced.push(name);
-            change =
-                unless_own(session, change, "change your own password with 'klog user password'");
+            change = unless_own(
+                connection,
+                change,
+                "change your own password with 'klog user password'",
+            );
         }
         changes.push(change);
         let password = if is_planned { user.password.as_ref() } else { None };
@@ -136,7 +138,7 @@ fn plan_passwords<'a>(
     plan.add(Stage::Users, changes, move |dry_run| {
         let Some(first) = updates.iter().position(Option::is_some) else { return Failures::new() };
         if dry_run {
-            return check_may_alter(session)
+            return check_may_alter(connection)
                 .into_values()
                 .map(|failure| (first, failure))
                 .collect();
@@ -144,9 +146,14 @@ fn plan_passwords<'a>(
         let mut failures = Failures::new();
         for (index, update) in updates.iter().enumerate() {
             let Some((name, credentials, password)) = update else { continue };
-            let set =
-                users::set_password(&admin, name, credentials, password.reveal(), &session.out);
-            if let Err(error) = session.block_on(set) {
+            let set = users::set_password(
+                &admin,
+                name,
+                credentials,
+                password.reveal(),
+                connection.reporter(),
+            );
+            if let Err(error) = connection.block_on(set) {
                 failures
                     .insert(index, failure(format!("cannot set the password of '{name}'"), error));
             }
@@ -160,8 +167,8 @@ fn plan_passwords<'a>(
 fn wanted_credentials(
     user: &User,
     current: &[ScramCredential],
-) -> Result<Vec<ScramCredential>, Failure> {
-    let invalid = |why: String| Failure::usage(format!("user '{}': {why}", user.name));
+) -> Result<Vec<ScramCredential>, ApplyError> {
+    let invalid = |why: String| ApplyError::invalid(format!("user '{}': {why}", user.name));
     let mechanism = user.mechanism.as_deref().map(|name| {
         Mechanism::of_name(name).ok_or_else(|| {
             invalid(format!("invalid mechanism '{name}': expected SCRAM-SHA-256 or SCRAM-SHA-512"))
@@ -205,17 +212,19 @@ async fn has_password(
 }
 
 /// Refuses a change that takes the credentials of the user who runs the plan.
-fn unless_own(session: &Session, change: Change, hint: &str) -> Change {
-    if own_user(session).as_ref() != Some(&change.name) {
+fn unless_own(connection: &dyn Connection, change: Change, hint: &str) -> Change {
+    if own_user(connection.client()).as_ref() != Some(&change.name) {
         return change;
     }
     let message = format!("the plan would lock out '{}', the user who runs it", change.name);
-    change.refused(Failure::failed(Code::LockedOut, message).hint(hint.to_owned()))
+    change.refused(ApplyError::new(Cause::LockedOut, message).hint(hint.to_owned()))
 }
 
-fn fetch(session: &Session) -> Result<Existing, ClientError> {
+fn fetch(connection: &dyn Connection) -> Result<Existing, ClientError> {
     let mut existing = Existing::new();
-    for (name, credentials) in session.block_on(session.client.admin().describe_users(&[]))? {
+    for (name, credentials) in
+        connection.block_on(connection.client().admin().describe_users(&[]))?
+    {
         let mut credentials = credentials?;
         credentials.sort();
         existing.insert(name, credentials);
@@ -224,8 +233,13 @@ fn fetch(session: &Session) -> Result<Existing, ClientError> {
 }
 
 /// Spares the super user of a local cluster, which its launcher needs.
-fn select(session: &Session, existing: &Existing, selection: &Selection) -> BTreeSet<String> {
-    let is_spared = |name: &str| name == GENERATED_USER && session.local_cluster().is_some();
+fn select(
+    connection: &dyn Connection,
+    existing: &Existing,
+    selection: &Selection,
+) -> BTreeSet<String> {
+    let generated = connection.generated_user();
+    let is_spared = |name: &str| Some(name) == generated;
     existing.keys().filter(|name| selection.has(name) && !is_spared(name)).cloned().collect()
 }
 

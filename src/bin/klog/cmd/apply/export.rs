@@ -2,10 +2,11 @@
 
 use std::io::{self, Write as _};
 
-use klog::internal::cluster::{Resources, TopicMap};
+use klog::internal::resources::Resources;
+use klog::internal::tools::apply::{Kind, Selection, export};
 
-use super::selection::Selection;
-use super::{Kind, KindArgs, acls, limits, schemas, topics, users};
+use super::KindArgs;
+use crate::args::patterns;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::Failure;
@@ -40,15 +41,15 @@ pub fn command() -> Subcommand {
 
 fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let selection = &Selection::new(&args.pattern)?;
+    let selection = &Selection::new(patterns(&args.pattern)?);
     let session = &Session::open_current(ctx)?;
     let mut file = Resources::default();
     for (_, kind) in Kind::ALL.iter().filter(|(_, kind)| !args.kinds.without.contains(kind)) {
         let read = match kind {
             Kind::Schemas => read_schemas(&mut file, &args, selection, ctx),
-            kind => read(&mut file, *kind, session, selection),
+            kind => export::read(&mut file, *kind, session, selection).map_err(anyhow::Error::from),
         };
-        read.map_err(|error| kind.cannot_read(error, out))?;
+        read.map_err(|error| out.cannot_read(*kind, error))?;
     }
     if let Some(pattern) = selection.unmatched().next() {
         return Err(Failure::usage(format!("nothing matches '{pattern}'"))
@@ -63,29 +64,6 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
     Ok(output::ignore_broken_pipe(io::stdout().write_all(file.to_yaml().as_bytes()))?)
 }
 
-/// Sets the key of a kind that the brokers have.
-pub(super) fn read(
-    file: &mut Resources,
-    kind: Kind,
-    session: &Session,
-    selection: &Selection,
-) -> anyhow::Result<()> {
-    match kind {
-        Kind::Topics => {
-            file.topics = unless_empty(topics::export(session, selection)?).map(TopicMap)
-        }
-        Kind::Users => file.users = unless_empty(users::export(session, selection)?),
-        Kind::Acls => file.acls = unless_empty(acls::export(session, selection)?),
-        Kind::Quotas => file.quotas = unless_empty(limits::export_quotas(session, selection)?),
-        Kind::GroupConfigs => {
-            file.group_configs = Some(limits::export_group_configs(session, selection)?)
-                .filter(|groups| !groups.is_empty());
-        }
-        Kind::Schemas => {}
-    }
-    Ok(())
-}
-
 fn read_schemas(
     file: &mut Resources,
     args: &ExportArgs,
@@ -93,14 +71,8 @@ fn read_schemas(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     match session::registry::find(ctx, args.kinds.registry.registry.as_deref())? {
-        Some(registry) => {
-            file.schemas = unless_empty(schemas::export(&registry, selection, ctx.out)?)
-        }
+        Some(registry) => export::read_schemas(file, &registry, selection, &ctx.out)?,
         None => ctx.out.info("no schema registry is configured, so the export has no schemas"),
     }
     Ok(())
-}
-
-fn unless_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
-    (!items.is_empty()).then_some(items)
 }

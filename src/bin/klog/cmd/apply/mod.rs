@@ -1,46 +1,23 @@
 //! `klog apply`: compares a cluster with YAML files, and applies the differences.
-//!
-//! Each kind has a module that reads it for `klog export`, and that adds its changes to the one
-//! [`Plan`].
 
-pub mod acls;
 pub mod export;
-pub mod files;
-mod limits;
-pub mod plan;
+mod files;
 pub mod saved;
-mod schemas;
-pub mod selection;
-pub mod topics;
-mod users;
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use klog::internal::cluster::Resources;
+use klog::internal::tools::apply::{self, Change, Kind, Plan, PlanParams, Selection, State};
 use serde::Serialize;
 
-use self::plan::{Change, Plan, State};
-use self::selection::Selection;
 use crate::args::{self, ConfirmArgs};
+use crate::cmd::plan::{confirm_plan, parse_prune};
 use crate::cmd::schema::RegistryArgs;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::{self, FAILED, Failure, SilentExit};
+use crate::error::{FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::output::report::{Report, Row, or_dash};
 use crate::session::Session;
-
-/// A top-level key of the file.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
-    Topics,
-    Users,
-    Acls,
-    Quotas,
-    GroupConfigs,
-    Schemas,
-}
 
 #[derive(clap::Args)]
 struct KindArgs {
@@ -125,44 +102,6 @@ impl Row for StepRow {
     }
 }
 
-impl Kind {
-    const ALL: &[(&str, Kind)] = &[
-        ("topics", Kind::Topics),
-        ("users", Kind::Users),
-        ("acls", Kind::Acls),
-        ("quotas", Kind::Quotas),
-        ("group-configs", Kind::GroupConfigs),
-        ("schemas", Kind::Schemas),
-    ];
-
-    fn key(self) -> &'static str {
-        Kind::ALL[self as usize].0
-    }
-
-    fn remove_from(self, resources: &mut Resources) {
-        match self {
-            Kind::Topics => resources.topics = None,
-            Kind::Users => resources.users = None,
-            Kind::Acls => resources.acls = None,
-            Kind::Quotas => resources.quotas = None,
-            Kind::GroupConfigs => resources.group_configs = None,
-            Kind::Schemas => resources.schemas = None,
-        }
-    }
-
-    /// Adds the flag that leaves this kind out to the hint, unless the error is in a file.
-    fn cannot_read(self, error: anyhow::Error, out: Output) -> Failure {
-        let key = self.key();
-        let failure = error::classify(&error.context(key));
-        if failure.status != FAILED {
-            return failure;
-        }
-        let flag = format!("to leave them out, pass --without {key}");
-        let hints: Vec<String> = out.hint(&failure).into_iter().chain([flag]).collect();
-        failure.hint(hints.join("; "))
-    }
-}
-
 pub fn command() -> Subcommand {
     Subcommand::new("apply", "Make a cluster match YAML files", run)
         .details(
@@ -187,59 +126,38 @@ pub fn command() -> Subcommand {
 
 fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let pruned = args.prune.as_deref().map(Selection::of_prune).transpose()?;
+    let pruned = args.prune.as_deref().map(parse_prune).transpose()?;
     let pruned = pruned.as_ref();
-    let declared = files::read(&args.file, &args.kinds.without)?;
+    let (declared, empty_file) = files::read(&args.file, &args.kinds.without)?;
     if pruned.is_some()
-        && let Some(file) = declared.empty_files.first()
+        && let Some(file) = empty_file
     {
         let message =
             format!("{} is empty, so --prune would delete what it should declare", file.display());
         return Err(Failure::usage(message).hint("check the command that wrote the file").into());
     }
     if let Some(topics) = &declared.topics {
-        topics::check_prunable(topics, pruned)?;
+        apply::check_prunable(topics, pruned)?;
     }
     if !declared.local_keys.is_empty() {
         let keys = Vec::from_iter(declared.local_keys.iter().copied()).join(", ");
         out.info(format!("skipping the keys of a local cluster: {keys}"));
     }
-    let reading = |kind: Kind| move |error| kind.cannot_read(error, out);
-    let schemas = declared.schemas.as_deref().map(schemas::load).transpose()?;
+    let load = |entries| apply::load_schemas(entries, Path::new(""));
+    let schemas = declared.schemas.as_deref().map(load).transpose()?;
     let schemas = schemas.filter(|schemas| !schemas.is_empty() || pruned.is_some());
     let registry = schemas.as_ref().map(|_| args.kinds.registry.client(ctx));
-    let registry = registry.transpose().map_err(reading(Kind::Schemas))?;
+    let registry = registry.transpose().map_err(|error| out.cannot_read(Kind::Schemas, error))?;
 
     let session = Session::open_current(ctx)?;
-    let mut plan = Plan::new(&session);
-    if let Some(topics) = &declared.topics {
-        topics::plan(&mut plan, topics, pruned).map_err(reading(Kind::Topics))?;
-    }
-    if let Some(groups) = &declared.group_configs {
-        limits::plan_group_configs(&mut plan, groups, pruned)
-            .map_err(reading(Kind::GroupConfigs))?;
-    }
-    if let Some(quotas) = &declared.quotas {
-        limits::plan_quotas(&mut plan, quotas, pruned).map_err(reading(Kind::Quotas))?;
-    }
-    if let Some((schemas, registry)) = schemas.as_ref().zip(registry.as_ref()) {
-        schemas::plan(&mut plan, registry, schemas, pruned).map_err(reading(Kind::Schemas))?;
-    }
-    let mut deleted_users = BTreeSet::new();
-    if let Some(users) = &declared.users {
-        deleted_users = users::plan(&mut plan, users, pruned).map_err(reading(Kind::Users))?;
-    }
-    if args.kinds.without.contains(&Kind::Acls) {
-        deleted_users.clear();
-    }
-    let pruned_acls = declared.acls.as_ref().and(pruned);
-    acls::plan(
-        &mut plan,
-        declared.acls.as_ref().unwrap_or(&BTreeSet::new()),
-        pruned_acls,
-        &deleted_users,
-    )
-    .map_err(reading(Kind::Acls))?;
+    let params = PlanParams {
+        schemas: registry.as_ref().zip(schemas.as_deref()),
+        pruned,
+        keeps_acls_of_deleted_users: args.kinds.without.contains(&Kind::Acls),
+        is_dry_run: out.dry_run,
+    };
+    let mut plan =
+        apply::plan(&session, &declared, params).map_err(|error| out.apply_failure(&error))?;
     for pattern in pruned.into_iter().flat_map(Selection::unmatched) {
         out.warn(format!("nothing matches --prune '{pattern}'"));
     }
@@ -252,31 +170,31 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         out.info("no changes: the cluster already matches the files");
     }
     if args.check {
-        report(&plan, "differs")?;
+        report(&plan, "differs", out)?;
         return if plan.has_changes() { Err(SilentExit(FAILED).into()) } else { Ok(()) };
     }
-    execute(&mut plan, args.confirm)
+    execute(&session, &mut plan, args.confirm)
 }
 
 /// Changes nothing unless the whole plan is valid and confirmed.
-fn execute(plan: &mut Plan<'_>, confirm: ConfirmArgs) -> anyhow::Result<()> {
+fn execute(session: &Session, plan: &mut Plan<'_>, confirm: ConfirmArgs) -> anyhow::Result<()> {
     plan.validate();
     if plan.has_failed() {
-        let result = report(plan, "not done");
-        plan.session.out.info("nothing was changed");
+        let result = report(plan, "not done", session.out);
+        session.out.info("nothing was changed");
         return result;
     }
-    plan.confirm(confirm, |change| StepRow::of(change, "planned"))?;
+    confirm_plan(session, plan, confirm, |change| StepRow::of(change, "planned"))?;
     if confirm.dry_run {
-        return report(plan, "would be done");
+        return report(plan, "would be done", session.out);
     }
     plan.perform(false);
-    report(plan, "not done")
+    report(plan, "not done", session.out)
 }
 
 /// Prints each change with its failure or its result. `pending` is that of a change not made.
-fn report(plan: &Plan<'_>, pending: &'static str) -> anyhow::Result<()> {
-    let mut report = Report::new(plan.session.out, "steps");
+fn report(plan: &Plan<'_>, pending: &'static str, out: Output) -> anyhow::Result<()> {
+    let mut report = Report::new(out, "steps");
     for change in plan.changes() {
         match &change.state {
             State::Failed(failure) => report.fail(StepKey::of(change), failure.clone()),

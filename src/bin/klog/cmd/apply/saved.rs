@@ -1,15 +1,14 @@
 //! The users, ACLs, quotas and group configs of a backup. It has an export of each kind.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use klog::internal::cluster::Resources;
+use klog::internal::resources::Resources;
+use klog::internal::tools::apply::{self, Declared, Kind, Plan, PlanParams, Selection, export};
 
-use super::files::Declared;
-use super::plan::{Plan, State};
-use super::selection::Selection;
-use super::{Kind, StepRow, acls, export, limits, users};
+use super::StepRow;
 use crate::args::ConfirmArgs;
+use crate::cmd::plan::confirm_plan;
 use crate::error::Failure;
 use crate::session::Session;
 
@@ -17,12 +16,8 @@ use crate::session::Session;
 pub type Exports = BTreeMap<String, String>;
 
 /// Exports all kinds except those in `without`. Adds a failure for each that cannot be read.
-pub fn export(
-    session: &Session,
-    without: &[Kind],
-    failures: &mut Vec<Failure>,
-) -> anyhow::Result<Exports> {
-    let everything = Selection::new(&[])?;
+pub fn export(session: &Session, without: &[Kind], failures: &mut Vec<Failure>) -> Exports {
+    let everything = Selection::default();
     let mut exports = Exports::new();
     for kind in [Kind::Users, Kind::Acls, Kind::Quotas, Kind::GroupConfigs] {
         if without.contains(&kind) {
@@ -32,11 +27,12 @@ pub fn export(
         match export::read(&mut file, kind, session, &everything) {
             Ok(()) => drop(exports.insert(kind.key().to_owned(), file.to_yaml())),
             Err(error) => {
-                failures.push(kind.cannot_read(error.context("cannot be saved"), session.out))
+                let error = error.context("cannot be saved");
+                failures.push(session.out.cannot_read(kind, error.into()));
             }
         }
     }
-    Ok(exports)
+    exports
 }
 
 /// Returns the changes that add the saved entries of these kinds, once the cluster has validated
@@ -46,21 +42,12 @@ pub fn plan<'a>(
     declared: &'a Declared,
     confirm: ConfirmArgs,
 ) -> anyhow::Result<Plan<'a>> {
-    let mut plan = Plan::new(session);
-    if let Some(groups) = &declared.group_configs {
-        limits::plan_group_configs(&mut plan, groups, None)?;
-    }
-    if let Some(quotas) = &declared.quotas {
-        limits::plan_quotas(&mut plan, quotas, None)?;
-    }
-    if let Some(declared) = &declared.acls {
-        acls::plan(&mut plan, declared, None, &BTreeSet::new())?;
-    }
+    let mut plan = apply::plan(session, declared, PlanParams::default())?;
     plan.validate();
-    if let Some(failure) = failures(&plan).into_iter().next() {
-        return Err(failure.into());
+    if let Some(failure) = plan.failures().next() {
+        return Err(failure.clone().into());
     }
-    plan.confirm(confirm, |change| StepRow::of(change, "planned"))?;
+    confirm_plan(session, &plan, confirm, |change| StepRow::of(change, "planned"))?;
     Ok(plan)
 }
 
@@ -76,22 +63,17 @@ pub fn declared(exports: &Exports, kinds: &[Kind]) -> Result<Declared, Failure> 
     Ok(declared)
 }
 
-pub fn failures(plan: &Plan<'_>) -> Vec<Failure> {
-    let failed = |state: &State| {
-        if let State::Failed(failure) = state { Some(failure.clone()) } else { None }
-    };
-    plan.changes().filter_map(|change| failed(&change.state)).collect()
-}
-
 /// Returns the saved users, without those that the cluster is known to have.
 pub fn missing_users(exports: &Exports, session: Option<&Session>) -> Vec<String> {
     let saved = declared(exports, &[Kind::Users]).ok().and_then(|declared| declared.users);
     let mut saved = saved.unwrap_or_default();
     if let Some(session) = session
         && !saved.is_empty()
-        && let Ok(everything) = Selection::new(&[])
     {
-        for user in users::export(session, &everything).unwrap_or_default() {
+        let mut existing = Resources::default();
+        // If the users cannot be read, none is known to exist.
+        let _ = export::read(&mut existing, Kind::Users, session, &Selection::default());
+        for user in existing.users.unwrap_or_default() {
             saved.remove(&user.name);
         }
     }

@@ -342,7 +342,7 @@ pub async fn interruptible_by<T>(
     tokio::select! {
         // Completed work is reported even if a signal is also pending.
         biased;
-        done = out.with_spinner(label, work) => done.map_err(|error| Failure::from(error).into()),
+        done = out.with_spinner(label, work) => done.map_err(|error| out.cluster_failure(error).into()),
         signal = signals.next() => Err(SilentExit(signal.code()).into()),
     }
 }

@@ -13,6 +13,7 @@ use klog::internal::cluster::containers::compose::Summary;
 use klog::internal::cluster::{self, Change, DEFAULT_NAME, Description, ShutdownSignals, numbered};
 use klog::internal::config::{self, ConfigError};
 use klog::internal::tools::admin::topic_config::lower_defaults;
+use klog::internal::tools::apply::raise_retention;
 use serde::Serialize;
 use serde_json::json;
 
@@ -24,7 +25,6 @@ use super::{
     current_exe, interruptible_by, merge_names, nodes, parse_port, runtime, services, status,
     with_unset_hint,
 };
-use crate::cmd::apply::topics;
 use crate::command::{Names, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{Failure, SilentExit};
@@ -586,7 +586,7 @@ async fn warn_unresponsive(state: &ClusterState, out: Output) {
 async fn compare_topics(state: &ClusterState, description: &[cluster::Topic], out: Output) {
     let compare = async {
         let client = state.connect_launcher(&state.brokers()).await?;
-        topics::raise_retention(&client, description, out).await
+        raise_retention(&client, description, &out).await
     };
     // The cluster is up, so a failed comparison is not an error.
     if let Ok(Ok(differences)) = tokio::time::timeout(COMPARE_TIMEOUT, compare).await {

@@ -5,6 +5,9 @@ pub mod serve;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
+use klog::internal::registry::selectors::{
+    SCHEMA_TYPES, SubjectSelector, parse_reference, parse_subject,
+};
 use klog::internal::registry::serdes::{SchemaFile, ensure_registered};
 use klog::internal::registry::{
     COMPATIBILITY_LEVELS, Reference, RegistryClient, RegistryError, SchemaText, SubjectVersion,
@@ -21,12 +24,6 @@ use crate::error::{FAILED, Failure, SilentExit};
 use crate::output;
 use crate::output::report::{Report, Row, list_of};
 use crate::session;
-
-pub const SCHEMA_TYPES: &[(&str, SchemaType)] = &[
-    ("avro", SchemaType::Avro),
-    ("protobuf", SchemaType::Protobuf),
-    ("json-schema", SchemaType::Json),
-];
 
 #[derive(clap::Args)]
 pub struct RegistryArgs {
@@ -72,9 +69,6 @@ enum SchemaSelector {
     Subject(SubjectSelector),
 }
 
-/// A subject with an optional version.
-type SubjectSelector = (String, Option<Version>);
-
 #[derive(clap::Args)]
 struct FileArgs {
     /// Schema file, or - for stdin
@@ -86,7 +80,7 @@ struct FileArgs {
     ///
     /// NAME is the Avro type, Protobuf import or JSON Schema $ref. Append :VERSION to use a version
     /// other than the latest.
-    #[arg(long, value_name = "NAME=SUBJECT", value_parser = parse_reference)]
+    #[arg(long, value_name = "NAME=SUBJECT", value_parser = |text: &str| parse_reference(text).map_err(Failure::usage))]
     reference: Vec<(String, SubjectSelector)>,
     /// Look for .proto imports in DIR (repeatable)
     #[arg(short = 'I', long, value_name = "DIR", hide_short_help = true)]
@@ -109,7 +103,7 @@ struct RegisterArgs {
 #[derive(clap::Args)]
 struct CheckArgs {
     /// Subject, or SUBJECT:VERSION to check against one version
-    #[arg(value_parser = parse_subject)]
+    #[arg(value_parser = |text: &str| parse_subject(text).map_err(Failure::usage))]
     subject: SubjectSelector,
     #[command(flatten)]
     file: FileArgs,
@@ -120,7 +114,7 @@ struct CheckArgs {
 #[derive(clap::Args)]
 struct DeleteArgs {
     /// Subject, or SUBJECT:VERSION
-    #[arg(value_parser = parse_subject)]
+    #[arg(value_parser = |text: &str| parse_subject(text).map_err(Failure::usage))]
     subject: SubjectSelector,
     /// Delete permanently instead of soft-deleting
     #[arg(long)]
@@ -600,15 +594,6 @@ fn load(args: &FileArgs, registry: &RegistryClient, parent: &str) -> anyhow::Res
     Ok(loaded.map_err(Failure::from)?)
 }
 
-pub fn parse_reference(text: &str) -> Result<(String, SubjectSelector), Failure> {
-    let parts =
-        text.split_once('=').filter(|(name, target)| !name.is_empty() && !target.is_empty());
-    let (name, target) = parts.ok_or_else(|| {
-        Failure::usage(format!("invalid --reference '{text}': expected NAME=SUBJECT[:VERSION]"))
-    })?;
-    Ok((name.to_owned(), parse_subject(target)?))
-}
-
 fn parse_selector(text: &str) -> Result<SchemaSelector, Failure> {
     if let Some(id) = text.strip_prefix("id:") {
         id.parse()
@@ -617,19 +602,6 @@ fn parse_selector(text: &str) -> Result<SchemaSelector, Failure> {
     } else if let Some(guid) = text.strip_prefix("guid:") {
         Ok(SchemaSelector::Guid(guid.to_owned()))
     } else {
-        parse_subject(text).map(SchemaSelector::Subject)
-    }
-}
-
-/// Parses `SUBJECT[:VERSION]`. A subject may itself contain colons.
-fn parse_subject(text: &str) -> Result<SubjectSelector, Failure> {
-    match text.rsplit_once(':') {
-        Some((subject, version))
-            if !subject.is_empty()
-                && (version == "latest" || version.bytes().all(|byte| byte.is_ascii_digit())) =>
-        {
-            Ok((subject.to_owned(), Some(version.parse().map_err(Failure::usage)?)))
-        }
-        _ => Ok((text.to_owned(), None)),
+        parse_subject(text).map(SchemaSelector::Subject).map_err(Failure::usage)
     }
 }

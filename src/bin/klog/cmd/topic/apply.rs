@@ -1,12 +1,11 @@
 //! `klog topic apply`: `klog apply` for a file that has only topics.
 
-use klog::internal::cluster::declared_topics;
+use klog::internal::resources::declared_topics;
+use klog::internal::tools::apply::{self, Change, Selection, State};
 use serde::Serialize;
 
 use crate::args::ConfirmArgs;
-use crate::cmd::apply::plan::{Change, Plan, State};
-use crate::cmd::apply::selection::Selection;
-use crate::cmd::apply::{files, topics};
+use crate::cmd::plan::{confirm_plan, parse_prune, read_text};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
@@ -94,15 +93,14 @@ pub fn command() -> Subcommand {
 fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let path = args.file.as_str();
-    let pruned = args.prune.as_deref().map(Selection::of_prune).transpose()?;
-    let declared = declared_topics(&files::read_text(path.as_ref())?)
+    let pruned = args.prune.as_deref().map(parse_prune).transpose()?;
+    let declared = declared_topics(&read_text(path.as_ref())?)
         .map_err(|problem| Failure::usage(format!("{path}: {problem}")))?;
-    let declared = topics::by_name(&declared)?;
-    topics::check_prunable(&declared, pruned.as_ref())?;
+    let declared = apply::topics_by_name(&declared)?;
+    apply::check_prunable(&declared, pruned.as_ref())?;
 
     let session = Session::open_current(ctx)?;
-    let mut plan = Plan::new(&session);
-    topics::plan(&mut plan, &declared, pruned.as_ref())?;
+    let mut plan = apply::plan_topics(&session, &declared, pruned.as_ref(), out.dry_run)?;
     for pattern in pruned.iter().flat_map(Selection::unmatched) {
         out.warn(format!("no topic matches --prune '{pattern}'"));
     }
@@ -113,7 +111,7 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         ));
     }
     if !args.check {
-        plan.confirm(args.confirm, |change| StepRow {
+        confirm_plan(&session, &plan, args.confirm, |change| StepRow {
             step: StepKey::of(change),
             result: "planned",
         })?;

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use klog::client::{AlterConfig, AlterOp, ClientError, ConfigEntry, ConfigResource, ConfigSource};
 use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::ineffective::note_ineffective_configs;
 use klog::internal::tools::admin::retention::LossCheck;
 use klog::internal::tools::admin::state_topics;
 use klog::internal::tools::admin::topic_config::{
@@ -14,7 +15,7 @@ use serde::Serialize;
 
 use super::DETAILS_TIMEOUT;
 use crate::args::{self, ConfirmArgs, KeyValue, items};
-use crate::cmd::config_entry::{ConfigRow, assigned_values, note_ineffective_configs};
+use crate::cmd::config_entry::{ConfigRow, assigned_values};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Code, Failure};
@@ -197,7 +198,7 @@ fn alter(
         send(true)?;
     }
     if may_ask && let Some(question) = loss_question(&session, topic, changes)? {
-        super::confirm_or_preview(&session, &question, confirm, &[topic].into())?;
+        session.confirm_or_preview(&question, confirm, &[topic].into())?;
     }
     if !dry_run {
         send(false)?;
@@ -207,7 +208,7 @@ fn alter(
         session.block_on(session.client.admin().configs_of(ConfigResource::topic(topic), true));
     note_ineffective_configs(
         described.as_deref().unwrap_or_default(),
-        out,
+        &out,
         assigned_values(changes),
     );
     if dry_run {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use klog::client::{CreatedTopic, ErrorCode, NewTopic};
 use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::ineffective::note_ineffective_topic_configs;
 use klog::types::TopicName;
 use serde::Serialize;
 
 use crate::args::{self, Assignment, KeyValue};
-use crate::cmd::config_entry::note_ineffective_topic_configs;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{self, Failure};
@@ -147,7 +147,9 @@ fn run(args: CreateArgs, ctx: &Context) -> anyhow::Result<()> {
         out.warn(format!("topic '{name}' was created but is not ready yet: {error}"));
     }
     if let Some((name, _)) = outcomes.iter().find(|(_, outcome)| outcome.is_ok() && !dry_run) {
-        note_ineffective_topic_configs(&session, name, config_pairs());
+        let note =
+            note_ineffective_topic_configs(&session.client, name, &session.out, config_pairs());
+        session.block_on(note);
     }
 
     for (name, outcome) in outcomes {

@@ -1,6 +1,7 @@
 //! `klog topic delete`.
 
 use klog::client::{ClientError, ErrorCode};
+use klog::internal::tools::admin::topics::is_already_deleted;
 use klog::types::TopicName;
 use serde::Serialize;
 
@@ -115,10 +116,4 @@ fn run(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     report.finish()
-}
-
-/// Whether a DeleteTopics error means that another client deleted the topic after this command
-/// found it.
-pub fn is_already_deleted(error: &ClientError) -> bool {
-    error.code() == Some(ErrorCode::UnknownTopicOrPartition)
 }

@@ -99,7 +99,7 @@ fn run(args: GrowArgs, ctx: &Context) -> anyhow::Result<()> {
         send(true)?;
     }
     if let Some(question) = question {
-        super::confirm_or_preview(&session, &question, args.confirm, &[topic.as_str()].into())?;
+        session.confirm_or_preview(&question, args.confirm, &[topic.as_str()].into())?;
     }
     if !dry_run {
         send(false)?;

@@ -5,7 +5,7 @@ mod config;
 pub mod copy;
 mod count;
 mod create;
-pub mod delete;
+mod delete;
 mod describe;
 mod diff;
 mod filter;
@@ -21,7 +21,6 @@ pub mod selector;
 mod trim;
 pub mod wait;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use klog::internal::records::offset_expr::{OffsetExpr, parse_offset};
@@ -70,21 +69,6 @@ pub fn command() -> Subcommand {
             maintain::compact_command(),
             maintain::expire_command(),
         ])
-}
-
-/// Asks before a change of `topics`. A dry run shows the question instead, because a later run with
-/// `-y` would never show it.
-pub fn confirm_or_preview(
-    session: &Session,
-    question: &str,
-    confirm: ConfirmArgs,
-    topics: &BTreeSet<&str>,
-) -> Result<(), Failure> {
-    if confirm.dry_run {
-        session.out.info(format!("a real run would prompt: {question}"));
-        return Ok(());
-    }
-    session.confirm_for_topics(question, confirm.yes, topics)
 }
 
 /// Returns a sentence for the confirmation prompt about each of `topics` that holds state. Without

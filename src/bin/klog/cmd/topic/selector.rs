@@ -2,18 +2,14 @@
 
 use anyhow::Context as _;
 use klog::client::{BrokerErrors, ClientError, Cluster, ErrorCode, TopicInfo, Topics};
-use klog::internal::tools::admin::owned_topics::SparedTopics;
+use klog::internal::tools::admin::owned_topics::{SparedTopics, describe_spared};
 use klog::types::{BrokerId, PartitionIndex, TopicName, TopicPartition};
 use regex::Regex;
 
 use crate::args::{self, Partitions};
 use crate::error::{Code, Failure};
 use crate::output::Output;
-use crate::output::report::count_of;
 use crate::session::Session;
-
-/// The number of spared topics that a message names.
-const NAMES_MAX: usize = 10;
 
 /// The topics that a command line selects.
 pub enum TopicSelector {
@@ -201,15 +197,6 @@ pub fn leave_out_spared(
         session.out.info(format!("leaving out {topics}; to include one, give its exact name"));
     }
     Ok(names)
-}
-
-/// Counts and names topics that a pattern spares.
-pub fn describe_spared(spared: &[TopicName]) -> String {
-    let mut names: Vec<&str> = spared.iter().take(NAMES_MAX).map(TopicName::as_str).collect();
-    if spared.len() > NAMES_MAX {
-        names.push("…");
-    }
-    format!("{} of other tools: {}", count_of(spared.len() as u64, "topic"), names.join(", "))
 }
 
 /// Warns about each pattern without a match. A matching topic whose metadata has an error fails the

@@ -5,6 +5,7 @@ mod password;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Mechanism, ScramCredential};
 use klog::internal::tools::admin::users;
+use klog::internal::tools::apply::own_user;
 use serde::Serialize;
 
 pub use self::password::new_password;
@@ -14,7 +15,6 @@ use crate::error::{Code, Failure};
 use crate::output::report::{Report, Row, count_of};
 
 use crate::args::{self, ConfirmArgs, InvalidValue};
-use crate::cmd::apply::acls::own_user;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::session::Session;
@@ -248,7 +248,7 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         acls.push(if args.keep_acls { Vec::new() } else { session.block_on(fetch)? });
     }
     check_not_needed(&session, &users)?;
-    let own = own_user(&session);
+    let own = own_user(&session.client);
     if let Some((user, _)) = users
         .iter()
         .zip(&acls)

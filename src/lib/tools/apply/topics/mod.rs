@@ -1,83 +1,46 @@
 //! Compares topics with their declarations.
 
 mod perform;
+mod step;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Context as _;
-use klog::client::{
-    AlterConfig, AlterOp, Client, Cluster, ConfigEntry, ConfigResource, ConfigSource, NewTopic,
-    TopicInfo, Topics,
-};
-use klog::cluster::Topic;
-use klog::internal::client::{concurrently, try_concurrently};
-use klog::internal::tools::admin::owned_topics::SparedTopics;
-use klog::internal::tools::admin::reassignment::Planner;
-use klog::internal::tools::admin::retention::{self, LossCheck};
-use klog::internal::tools::admin::state_topics;
-use klog::internal::tools::admin::topic_config::{
-    effective, effective_after, overrides, policy_of, retains_less, values_equal,
-};
-use klog::types::{BrokerId, TopicName, TopicNameError};
-
+use self::step::Step;
+use super::connection::Connection;
+use super::error::{ApplyError, failure};
 use super::plan::{Change, Plan, Stage, State};
 use super::selection::Selection;
-use crate::cmd::config_entry::note_ineffective_topic_configs;
-use crate::cmd::topic::selector::describe_spared;
-use crate::error::Failure;
-use crate::output::Output;
-use crate::output::report::{count_of, list_of, or_dash};
-use crate::session::Session;
+use crate::client::{
+    AlterConfig, AlterOp, Client, ClientError, Cluster, ConfigEntry, ConfigResource, ConfigSource,
+    NewTopic, TopicInfo, Topics,
+};
+use crate::client::{concurrently, try_concurrently};
+use crate::records::text::{count_of, list_of};
+use crate::resources::topics::Topic;
+use crate::tools::Reporter;
+use crate::tools::admin::ineffective::note_ineffective_topic_configs;
+use crate::tools::admin::owned_topics::{SparedTopics, describe_spared};
+use crate::tools::admin::reassignment::Planner;
+use crate::tools::admin::retention::{self, LossCheck};
+use crate::tools::admin::state_topics;
+use crate::tools::admin::topic_config::{
+    effective, effective_after, overrides, policy_of, retains_less, values_equal,
+};
+use crate::types::{BrokerId, TopicName, TopicNameError};
 
 /// The desired topics. A property that the file omits is left unchanged, or gets the broker's
 /// default.
 pub type Declared = BTreeMap<TopicName, Topic>;
 type Described = BTreeMap<String, Vec<ConfigEntry>>;
 
-/// One change in the plan.
-#[derive(Clone, Debug, PartialEq)]
-enum Step {
-    Create(NewTopic),
-    Grow {
-        topic: TopicName,
-        from: i32,
-        to: i32,
-    },
-    Replicas {
-        topic: TopicName,
-        from: usize,
-        to: usize,
-    },
-    Set {
-        topic: TopicName,
-        name: String,
-        from: Option<String>,
-        to: String,
-        retains_less: bool,
-    },
-    Unset {
-        topic: TopicName,
-        name: String,
-        from: Option<String>,
-    },
-    Delete {
-        topic: TopicName,
-    },
-    /// A difference that cannot be resolved.
-    Impossible {
-        topic: TopicName,
-        reason: String,
-    },
-}
-
 /// Fails for `--prune` without topics. That is probably the output of a generator that failed.
-pub fn check_prunable(declared: &Declared, pruned: Option<&Selection>) -> Result<(), Failure> {
+pub fn check_prunable(declared: &Declared, pruned: Option<&Selection>) -> Result<(), ApplyError> {
     if pruned.is_none() || !declared.is_empty() {
         return Ok(());
     }
     let message = "no topics are declared, so --prune would delete every topic that it matches";
     let hint = "check the file; if you do want to delete them, see 'klog topic delete --help'";
-    Err(Failure::usage(message).hint(hint))
+    Err(ApplyError::invalid(message).hint(hint))
 }
 
 /// Adds the differences to `plan`. Of the `pruned` topics, one that is declared loses its other
@@ -86,25 +49,26 @@ pub fn plan(
     plan: &mut Plan<'_>,
     declared: &Declared,
     pruned: Option<&Selection>,
-) -> anyhow::Result<()> {
-    let session = plan.session;
-    let admin = session.client.admin();
+    is_dry_run: bool,
+) -> Result<(), ApplyError> {
+    let connection = plan.connection;
+    let admin = connection.client().admin();
     let (cluster, cordoned) = if declared.values().any(|topic| topic.replicas.is_some()) {
-        let (cluster, _) = session.block_on(admin.after_reassignments())?;
-        let cordoned = session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
+        let (cluster, _) = connection.block_on(admin.after_reassignments())?;
+        let cordoned = connection.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
         (cluster.into(), cordoned)
     } else {
-        (session.block_on(session.client.metadata(Topics::All))?, BTreeSet::new())
+        (connection.block_on(connection.client().metadata(Topics::All))?, BTreeSet::new())
     };
-    let configs = session.block_on(configs(&session.client, &cluster, declared.keys()))?;
+    let configs = connection.block_on(configs(connection.client(), &cluster, declared.keys()))?;
     let pruned = match pruned {
-        Some(selection) => select(session, &cluster, declared, selection, "--prune keeps")?,
+        Some(selection) => select(connection, &cluster, declared, selection, "--prune keeps")?,
         None => BTreeSet::new(),
     };
 
     let mut steps = steps(declared, &cluster, &cordoned, &configs, &pruned);
-    plan.questions.extend(session.block_on(questions(
-        &session.client,
+    plan.questions.extend(connection.block_on(questions(
+        connection.client(),
         &cluster,
         &configs,
         &steps,
@@ -118,12 +82,12 @@ pub fn plan(
             changes[index].state = State::Failed(failure);
         }
         plan.add(stage, changes, move |dry_run| {
-            let failures = perform::perform(session, &steps, dry_run);
+            let failures = perform::perform(connection, &steps, dry_run);
             // A real run validates first, and needs the notes only once.
-            if dry_run == session.out.dry_run {
+            if dry_run == is_dry_run {
                 let done =
                     steps.iter().enumerate().filter(|(index, _)| !failures.contains_key(index));
-                note_ineffective(session, &Vec::from_iter(done.map(|(_, step)| step)), session.out);
+                note_ineffective(connection, &Vec::from_iter(done.map(|(_, step)| step)), dry_run);
             }
             failures
         });
@@ -132,10 +96,13 @@ pub fn plan(
 }
 
 /// Returns the selected topics, with the configs that are set on them.
-pub fn export(session: &Session, selection: &Selection) -> anyhow::Result<Vec<Topic>> {
-    let (cluster, _) = session.block_on(session.client.admin().after_reassignments())?;
-    let names = select(session, &cluster, &Declared::new(), selection, "the export leaves out")?;
-    let configs = session.block_on(configs(&session.client, &cluster, &names))?;
+pub fn export(
+    connection: &dyn Connection,
+    selection: &Selection,
+) -> Result<Vec<Topic>, ApplyError> {
+    let (cluster, _) = connection.block_on(connection.client().admin().after_reassignments())?;
+    let names = select(connection, &cluster, &Declared::new(), selection, "the export leaves out")?;
+    let configs = connection.block_on(configs(connection.client(), &cluster, &names))?;
     let declaration = |topic: &TopicInfo| {
         let mut factors = topic.partitions.iter().map(|it| it.replicas.len());
         let factor = factors.next().filter(|first| factors.all(|other| other == *first));
@@ -151,12 +118,12 @@ pub fn export(session: &Session, selection: &Selection) -> anyhow::Result<Vec<To
 
 /// Returns the selected topics, except those of other tools. It names those after `spared_note`.
 fn select(
-    session: &Session,
+    connection: &dyn Connection,
     cluster: &Cluster,
     declared: &Declared,
     selection: &Selection,
     spared_note: &str,
-) -> anyhow::Result<BTreeSet<TopicName>> {
+) -> Result<BTreeSet<TopicName>, ApplyError> {
     selection.note(declared.keys().map(TopicName::as_str));
     let mut selected = cluster
         .topics
@@ -167,24 +134,33 @@ fn select(
 
     let mut spared = SparedTopics::default();
     spared.unread = declared.keys().cloned().collect();
-    let kept = spared.remove_from(&mut selected, (&session.client, cluster), &session.out);
-    let mut kept =
-        session.block_on(kept).context("cannot check whether other tools use the topics")?;
+    let kept =
+        spared.remove_from(&mut selected, (connection.client(), cluster), connection.reporter());
+    let mut kept = connection
+        .block_on(kept)
+        .map_err(|error| failure("cannot check whether other tools use the topics", error))?;
     // Nobody expects these among the topics of applications.
     kept.retain(|name| !declared.contains_key(name) && state_topics::dependents(name).is_none());
     if !kept.is_empty() {
-        session.out.info(format!("{spared_note} {}", describe_spared(&kept)));
+        connection.reporter().info(&format!("{spared_note} {}", describe_spared(&kept)));
     }
     Ok(selected.into_iter().map(|topic| topic.name).collect())
 }
 
-/// Prints a note for each config that has no effect, once for all topics.
-fn note_ineffective(session: &Session, done: &[&Step], out: Output) {
+/// Reports a note for each config that has no effect, once for all topics.
+fn note_ineffective(connection: &dyn Connection, done: &[&Step], dry_run: bool) {
     let done = || done.iter().copied();
     // A topic that a dry run would create cannot be described.
-    let exists = |step: &&Step| !(out.dry_run && matches!(step, Step::Create(_)));
+    let exists = |step: &&Step| !(dry_run && matches!(step, Step::Create(_)));
     if let Some(step) = done().filter(exists).find(|step| !step.configs().is_empty()) {
-        note_ineffective_topic_configs(session, step.topic(), done().flat_map(Step::configs));
+        let set = done().flat_map(Step::configs);
+        let note = note_ineffective_topic_configs(
+            connection.client(),
+            step.topic(),
+            connection.reporter(),
+            set,
+        );
+        connection.block_on(note);
     }
 }
 
@@ -193,14 +169,18 @@ fn note_ineffective(session: &Session, done: &[&Step], out: Output) {
 pub async fn raise_retention(
     client: &Client,
     described: &[Topic],
-    out: Output,
-) -> anyhow::Result<Vec<String>> {
-    let declared = by_name(described)?;
+    reporter: &dyn Reporter,
+) -> Result<Vec<String>, ApplyError> {
+    let declared = topics_by_name(described).map_err(ClientError::from)?;
     let cluster = client.metadata(Topics::All).await?;
     let configs = configs(client, &cluster, declared.keys()).await?;
     let line = |step: &Step| match step.columns() {
         (what, from, Some(to)) => {
-            format!("topic '{}' ({what}: from {} to {to})", step.topic(), or_dash(from))
+            format!(
+                "topic '{}' ({what}: from {} to {to})",
+                step.topic(),
+                from.as_deref().unwrap_or("-")
+            )
         }
         (what, _, None) => format!("topic '{}' ({what})", step.topic()),
     };
@@ -214,7 +194,7 @@ pub async fn raise_retention(
                 let resource = ConfigResource::topic(topic.as_str());
                 let change = AlterConfig { name: name.clone(), op: AlterOp::Set(to.clone()) };
                 match client.admin().alter_configs(&resource, &[change], false).await {
-                    Ok(()) => out.info(format!("changed {}", line(&step))),
+                    Ok(()) => reporter.info(&format!("changed {}", line(&step))),
                     Err(_) => remaining.push(line(&step)),
                 }
             }
@@ -228,7 +208,7 @@ fn is_retention_limit(name: &str) -> bool {
     [retention::RETENTION_MS, retention::RETENTION_BYTES].contains(&name)
 }
 
-pub fn by_name(topics: &[Topic]) -> Result<Declared, TopicNameError> {
+pub fn topics_by_name(topics: &[Topic]) -> Result<Declared, TopicNameError> {
     topics.iter().map(|topic| Ok((TopicName::new(&topic.name)?, topic.clone()))).collect()
 }
 
@@ -237,7 +217,7 @@ async fn configs(
     client: &Client,
     cluster: &Cluster,
     names: impl IntoIterator<Item = &TopicName>,
-) -> anyhow::Result<Described> {
+) -> Result<Described, ApplyError> {
     let existing = names.into_iter().filter(|name| cluster.topics.contains_key(*name));
     let resources: Vec<ConfigResource> =
         existing.map(|name| ConfigResource::topic(name.as_str())).collect();
@@ -365,7 +345,7 @@ async fn questions(
     cluster: &Cluster,
     configs: &Described,
     steps: &[Step],
-) -> anyhow::Result<Vec<String>> {
+) -> Result<Vec<String>, ApplyError> {
     let topics_of = |is_selected: fn(&Step) -> bool| -> Vec<&str> {
         steps.iter().filter(|step| is_selected(step)).map(Step::topic).collect()
     };
@@ -404,80 +384,4 @@ async fn questions(
         questions.push(format!("Reduce the replication factor of {}?", list_of(fewer_replicas)));
     }
     Ok(questions)
-}
-
-impl Step {
-    /// Returns the configs that this step sets.
-    fn configs(&self) -> Vec<(&str, &str)> {
-        match self {
-            Step::Create(topic) => {
-                topic.configs.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
-            }
-            Step::Set { name, to, .. } => vec![(name, to)],
-            Step::Grow { .. }
-            | Step::Replicas { .. }
-            | Step::Unset { .. }
-            | Step::Delete { .. }
-            | Step::Impossible { .. } => Vec::new(),
-        }
-    }
-
-    fn topic(&self) -> &str {
-        match self {
-            Step::Create(topic) => &topic.name,
-            Step::Grow { topic, .. }
-            | Step::Replicas { topic, .. }
-            | Step::Set { topic, .. }
-            | Step::Unset { topic, .. }
-            | Step::Delete { topic }
-            | Step::Impossible { topic, .. } => topic.as_str(),
-        }
-    }
-
-    fn change(&self) -> Option<AlterConfig> {
-        match self {
-            Step::Set { name, to, .. } => {
-                Some(AlterConfig { name: name.clone(), op: AlterOp::Set(to.clone()) })
-            }
-            Step::Unset { name, .. } => {
-                Some(AlterConfig { name: name.clone(), op: AlterOp::Delete })
-            }
-            Step::Create(_)
-            | Step::Grow { .. }
-            | Step::Replicas { .. }
-            | Step::Delete { .. }
-            | Step::Impossible { .. } => None,
-        }
-    }
-
-    /// Returns the "what", "from" and "to" columns.
-    fn columns(&self) -> (String, Option<String>, Option<String>) {
-        let some = |text: &dyn ToString| Some(text.to_string());
-        match self {
-            Step::Create(topic) => {
-                let count = |number: Option<i64>, what: &str| {
-                    number.map(|number| format!("{number} {what}"))
-                };
-                let counts = [
-                    count(topic.partitions.map(i64::from), "partitions"),
-                    count(topic.replicas.map(i64::from), "replicas"),
-                ];
-                let configs = topic.configs.iter().map(|(name, value)| format!("{name}={value}"));
-                let all: Vec<String> = counts.into_iter().flatten().chain(configs).collect();
-                ("create".to_owned(), None, Some(all.join(", ")).filter(|all| !all.is_empty()))
-            }
-            Step::Grow { from, to, .. } => ("partitions".to_owned(), some(from), some(to)),
-            Step::Replicas { from, to, .. } => ("replicas".to_owned(), some(from), some(to)),
-            Step::Set { name, from, to, .. } => (format!("set {name}"), from.clone(), some(to)),
-            Step::Unset { name, from, .. } => (format!("unset {name}"), from.clone(), None),
-            Step::Delete { .. } => ("delete".to_owned(), None, None),
-            Step::Impossible { reason, .. } => (reason.clone(), None, None),
-        }
-    }
-
-    fn planned(&self) -> Change {
-        let (what, from, to) = self.columns();
-        let done = if matches!(self, Step::Replicas { .. }) { "moving" } else { "done" };
-        Change { done, ..Change::new(self.topic(), what, from, to) }
-    }
 }

@@ -2,30 +2,32 @@
 
 use std::collections::BTreeMap;
 
-use klog::client::{AlterConfig, ClientError, NewPartitions};
-use klog::internal::config::Scope as ConfigScope;
-use klog::internal::tools::admin::reassignment::Planner;
-use klog::types::TopicName;
-
-use super::Step;
-use crate::cmd::topic::delete;
-use crate::error::{self, Code, Failure};
-use crate::session::Session;
+use super::step::Step;
+use crate::client::{AlterConfig, ClientError, NewPartitions};
+use crate::tools::admin::reassignment::Planner;
+use crate::tools::admin::topics::is_already_deleted;
+use crate::tools::apply::connection::Connection;
+use crate::tools::apply::error::{ApplyError, Cause};
+use crate::types::TopicName;
 
 type ItemResults<K, T> = Vec<(K, Result<T, ClientError>)>;
 
 /// Sends the requests of a plan, or has the brokers validate them.
 struct Execution<'a> {
-    session: &'a Session,
+    connection: &'a dyn Connection,
     steps: &'a [Step],
     dry_run: bool,
     /// By the index of the step.
-    failures: BTreeMap<usize, Failure>,
+    failures: BTreeMap<usize, ApplyError>,
 }
 
 /// Returns the failure of each step that was not done, by its index.
-pub fn perform(session: &Session, steps: &[Step], dry_run: bool) -> BTreeMap<usize, Failure> {
-    let mut execution = Execution { session, steps, dry_run, failures: impossible(steps) };
+pub fn perform(
+    connection: &dyn Connection,
+    steps: &[Step],
+    dry_run: bool,
+) -> BTreeMap<usize, ApplyError> {
+    let mut execution = Execution { connection, steps, dry_run, failures: impossible(steps) };
     execution.create();
     execution.grow();
     execution.configure();
@@ -38,13 +40,13 @@ pub fn perform(session: &Session, steps: &[Step], dry_run: bool) -> BTreeMap<usi
 }
 
 /// Returns the failures of the steps that cannot be performed, by their index.
-pub fn impossible(steps: &[Step]) -> BTreeMap<usize, Failure> {
+pub fn impossible(steps: &[Step]) -> BTreeMap<usize, ApplyError> {
     let mut failures = BTreeMap::new();
     for (index, step) in steps.iter().enumerate() {
         if let Step::Impossible { topic, reason } = step {
             failures.insert(
                 index,
-                Failure::failed(Code::Impossible, format!("topic '{topic}': {reason}")),
+                ApplyError::new(Cause::Impossible, format!("topic '{topic}': {reason}")),
             );
         }
     }
@@ -55,8 +57,8 @@ impl<'a> Execution<'a> {
     fn create(&mut self) {
         let (indexes, topics) =
             self.select(|step| if let Step::Create(new) = step { Some(new.clone()) } else { None });
-        let admin = self.session.client.admin();
-        let results = self.session.block_on(admin.create_topics(&topics, self.dry_run));
+        let admin = self.connection.client().admin();
+        let results = self.connection.block_on(admin.create_topics(&topics, self.dry_run));
         self.record(indexes.chunks(1), results);
     }
 
@@ -65,8 +67,8 @@ impl<'a> Execution<'a> {
             let Step::Grow { topic, to, .. } = step else { return None };
             Some(NewPartitions { topic: topic.clone(), count: *to, assignment: Vec::new() })
         });
-        let admin = self.session.client.admin();
-        let results = self.session.block_on(admin.grow_topics(&topics, self.dry_run));
+        let admin = self.connection.client().admin();
+        let results = self.connection.block_on(admin.grow_topics(&topics, self.dry_run));
         self.record(indexes.chunks(1), results);
     }
 
@@ -82,8 +84,8 @@ impl<'a> Execution<'a> {
                 indexes.iter().filter_map(|index| steps[*index].change()).collect();
             topics.push((steps[indexes[0]].topic().to_owned(), changes));
         }
-        let admin = self.session.client.admin();
-        let results = self.session.block_on(admin.alter_topic_configs(topics, self.dry_run));
+        let admin = self.connection.client().admin();
+        let results = self.connection.block_on(admin.alter_topic_configs(topics, self.dry_run));
         self.record(by_topic.into_iter(), results);
     }
 
@@ -98,8 +100,9 @@ impl<'a> Execution<'a> {
             | Step::Delete { .. }
             | Step::Impossible { .. } => None,
         });
-        let admin = self.session.client.admin();
-        let mut errors = self.session.block_on(admin.wait_for_topics(&BTreeMap::from_iter(topics)));
+        let admin = self.connection.client().admin();
+        let mut errors =
+            self.connection.block_on(admin.wait_for_topics(&BTreeMap::from_iter(topics)));
         for index in indexes {
             if let Some(error) = errors.remove(self.steps[index].topic()) {
                 self.fail(&[index], error);
@@ -115,13 +118,13 @@ impl<'a> Execution<'a> {
             return;
         }
         // Plan again, to include the partitions that were added.
-        let admin = self.session.client.admin();
-        let cluster = match self.session.block_on(admin.after_reassignments()) {
+        let admin = self.connection.client().admin();
+        let cluster = match self.connection.block_on(admin.after_reassignments()) {
             Ok((cluster, _)) => cluster,
             Err(error) => return self.fail(&indexes, error),
         };
         let cordoned =
-            self.session.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
+            self.connection.block_on(admin.cordoned_brokers(cluster.brokers.keys().copied()));
         let mut planner = Planner::new(&cluster, &cordoned);
 
         let mut owners = Vec::new();
@@ -139,11 +142,11 @@ impl<'a> Execution<'a> {
                     }
                 }
                 Err(error) => {
-                    self.failures.insert(index, error::classify(&error.into()));
+                    self.failures.insert(index, error.into());
                 }
             }
         }
-        let results = self.session.block_on(admin.reassign(&targets));
+        let results = self.connection.block_on(admin.reassign(&targets));
         self.record(owners.chunks(1), results);
     }
 
@@ -155,9 +158,10 @@ impl<'a> Execution<'a> {
         if self.dry_run {
             return;
         }
-        let mut results = self.session.block_on(self.session.client.admin().delete_topics(&topics));
+        let mut results =
+            self.connection.block_on(self.connection.client().admin().delete_topics(&topics));
         for (_, result) in results.iter_mut().flatten() {
-            if result.as_ref().is_err_and(delete::is_already_deleted) {
+            if result.as_ref().is_err_and(is_already_deleted) {
                 *result = Ok(());
             }
         }
@@ -194,7 +198,7 @@ impl<'a> Execution<'a> {
     /// Fails these steps. A step keeps its first failure.
     fn fail(&mut self, indexes: &[usize], error: ClientError) {
         let configs = indexes.iter().flat_map(|index| self.steps[*index].configs());
-        let failure = error::from_config_request(error, Some(ConfigScope::Topic), configs);
+        let failure = ApplyError::of_topic_request(error, configs);
         for index in indexes {
             self.failures.entry(*index).or_insert_with(|| failure.clone());
         }

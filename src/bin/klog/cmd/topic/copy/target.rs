@@ -2,6 +2,7 @@
 
 use klog::client::{AlterConfig, AlterOp, ConfigResource, ErrorCode, NewTopic, TopicInfo};
 use klog::internal::config::Scope as ConfigScope;
+use klog::internal::tools::admin::ineffective::note_ineffective_topic_configs;
 use klog::internal::tools::admin::retention::LossCheck;
 use klog::internal::tools::admin::topic_config::effective;
 use klog::internal::tools::copy::resume::CopyPlan;
@@ -12,7 +13,6 @@ use klog::types::TopicName;
 
 use super::args::CopyArgs;
 use super::clusters::Clusters;
-use crate::cmd::config_entry::note_ineffective_topic_configs;
 use crate::cmd::topic::reassignments::Reassignments;
 use crate::error::{self, Code, Failure};
 use crate::session::Session;
@@ -85,7 +85,13 @@ impl<'a> NewTarget<'a> {
         if (clusters.are_two() || spec.sources.is_empty()) && !args.no_records {
             session.block_on(creator.override_defaults(&spec))?;
         }
-        note_ineffective_topic_configs(session, name.as_str(), args.overrides());
+        let note = note_ineffective_topic_configs(
+            &session.client,
+            name.as_str(),
+            &session.out,
+            args.overrides(),
+        );
+        session.block_on(note);
         Ok(created)
     }
 }
