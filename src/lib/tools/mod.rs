@@ -5,6 +5,7 @@
 //! [`Reporter`].
 
 pub mod admin;
+#[allow(missing_docs, reason = "only `internal` exports it")]
 pub mod apply;
 pub mod backup;
 mod cancellation;

@@ -18,7 +18,7 @@ use klog::types::{PartitionIndex, TopicName, TopicPartition};
 use crate::support::assignment::{create, reassign_to};
 use crate::support::in_process::{InProcessCluster, block, connect, id};
 use crate::support::produce::write as plain;
-use crate::support::txn::{ID, add_partition, end, init, one_batch, produce};
+use crate::support::txn::{ID, add_partition, init, one_batch, produce};
 use crate::support::{NO_TIMEOUTS, TEST_TIMEOUT, until};
 
 const TOPIC: &str = "whole";

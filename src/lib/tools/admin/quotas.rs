@@ -22,6 +22,7 @@ pub fn check_names(entity: &QuotaOwner) -> Result<(), ToolError> {
     Ok(())
 }
 
+/// Describes an entity for a message: `the default client-id with user 'alice'`.
 pub fn describe_entity(entity: &QuotaOwner) -> String {
     let components = entity.iter().map(|(kind, name)| {
         name.as_ref()

@@ -1,6 +1,5 @@
 //! `klog topic delete`.
 
-use klog::client::{ClientError, ErrorCode};
 use klog::internal::tools::admin::topics::is_already_deleted;
 use klog::types::TopicName;
 use serde::Serialize;

@@ -21,8 +21,7 @@ use crate::sim::servers::run::start;
 
 use super::requests::{ACKS_ALL, NO_TIMEOUT_MS, RawClient, TRANSACTION_KEY};
 use super::steps::{
-    Attempts, MARGIN, TOPIC, WAIT_TIMEOUT, assert_within, create_known_topic, node, others,
-    wait_for_log,
+    Attempts, TOPIC, WAIT_TIMEOUT, assert_within, create_known_topic, node, others, wait_for_log,
 };
 use super::transactional_producer::{TRANSACTIONAL_ID, TransactionalProducer};
 use super::{check, controller_and_others, create_topic};
