@@ -73,21 +73,21 @@ impl Property {
         let is_verbatim = [NAME, PASSWORD].contains(&self.expects);
         let text = if is_verbatim { value.trim_end_matches(['\r', '\n']) } else { value.trim() };
         if self.expects == NAME && text.len() > limits::TEXT_BYTES_MAX {
-            return Err(self.bad_value("…"));
+            return Err(self.bad_value(text, "…"));
         }
         // The error must not reveal a private key given instead of a path, or a URL with a
         // password.
         let is_hidden = self.is_secret() || value.contains("-BEGIN ") || value.contains('@');
         let shown = if is_hidden { "…" } else { value };
-        (self.apply)(config, text).ok_or_else(|| self.bad_value(shown))
+        (self.apply)(config, text).ok_or_else(|| self.bad_value(text, shown))
     }
 
-    fn bad_value(&self, shown: &str) -> ConfigError {
-        ConfigError::BadValue {
-            key: self.key,
-            value: shown.to_owned(),
-            expected: self.expects.to_owned(),
+    fn bad_value(&self, text: &str, shown: &str) -> ConfigError {
+        let mut expected = self.expects.to_owned();
+        if self.is_file() && Path::new(text).try_exists().is_ok_and(|exists| !exists) {
+            expected += ", but the file does not exist";
         }
+        ConfigError::BadValue { key: self.key, value: shown.to_owned(), expected }
     }
 }
 
@@ -803,6 +803,18 @@ mod tests {
             "org.apache.kafka.clients.consumer.StickyAssignor, range",
         );
         assert_eq!(java.expect("known").consumer.assignors, [Assignor::Sticky, Assignor::Range]);
+    }
+
+    #[test]
+    fn a_missing_store_is_reported_as_missing() {
+        for (key, path, is_missing) in [
+            ("ssl.keystore.location", "absent.jks", true),
+            ("ssl.ca.location", "absent.pem", true),
+            ("ssl.keystore.location", "/", false),
+        ] {
+            let message = check(key, path).expect_err("is no file").to_string();
+            assert_eq!(message.ends_with("the file does not exist"), is_missing, "{message}");
+        }
     }
 
     #[test]
