@@ -123,14 +123,13 @@ fn up_prints_every_address_that_it_binds() {
 }
 
 #[test]
-fn schema_commands_name_the_local_cluster() {
+fn commands_name_the_local_cluster_only_if_there_is_another() {
     let sandbox = Sandbox::new();
-    sandbox.cluster("up -d -n 1 --port auto --with registry").assert_success();
-    for words in ["schema list", "topic list"] {
-        assert_eq!(
-            sandbox.run(words).assert_success().stderr.matches("local cluster 'dev'").count(),
-            1,
-            "{words}"
-        );
+    for (count, up) in ["--with registry", "other"].into_iter().enumerate() {
+        sandbox.cluster(&format!("up {up} -d -n 1 --port auto")).assert_success();
+        for words in ["schema list", "topic list"] {
+            let stderr = sandbox.run(words).assert_success().stderr;
+            assert_eq!(stderr.matches("local cluster 'dev'").count(), count, "{words}");
+        }
     }
 }

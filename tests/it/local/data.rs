@@ -271,7 +271,7 @@ fn environment_variables_do_not_select_the_wrong_cluster() {
     {
         CommandOutput::from_output(&sandbox.command(words).output().unwrap()).assert_success();
     }
-    let message = with("KLOG_CLUSTER", "dev", "topic list").assert_success().stderr;
+    let message = with("KLOG_CLUSTER", "dev", "topic list -v").assert_success().stderr;
     assert!(message.contains("local cluster 'dev'"), "{message}");
     CommandOutput::from_output(
         &sandbox.command(&["profile", "delete", "other", "-y"]).output().unwrap(),

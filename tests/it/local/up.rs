@@ -56,9 +56,9 @@ fn second_up_reports_that_the_cluster_is_running() {
     assert_eq!(sandbox.nodes(), nodes, "the same processes");
     sandbox.cluster("up -d -n 2").assert_failure(1, &["'dev' already exists", "node 1"]);
 
-    // Client commands find the cluster and name it on stderr.
+    // Client commands find the only cluster without naming it.
     let list = sandbox.klog(&["topic", "list", "--no-headers"]).assert_success();
-    assert!(list.stderr.contains("local cluster 'dev'"), "{list:?}");
+    assert!(!list.stderr.contains("local cluster"), "{list:?}");
     assert_eq!(list.stdout, "", "the probe's topic is gone");
     assert_eq!(sandbox.klog(&["topic", "list", "-q"]).assert_success().stderr, "");
 }

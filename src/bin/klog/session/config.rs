@@ -671,12 +671,15 @@ pub fn default_brokers() -> Option<String> {
     }
 }
 
-/// Names the local cluster that a subcommand uses because nothing else was selected.
+/// Names the local cluster that a subcommand uses by default, if there are others.
 pub(super) fn name_local_cluster(name: &str, out: Output) {
-    out.info_once(format!("local cluster '{name}'"));
+    let has_others = klog::cluster::names().is_ok_and(|names| names.len() > 1);
+    if has_others && cluster::named_by_environment().is_none() {
+        out.info_once(format!("local cluster '{name}'"));
+    }
 }
 
-/// Falls back to the running local cluster and prints its name, or else to Kafka's default address.
+/// Falls back to the running local cluster, or else to Kafka's default address.
 fn local(out: Output) -> Result<Brokers, Failure> {
     let to_failure = |error: ClusterError| match error {
         several @ ClusterError::Several { .. } => Failure::from(several)
