@@ -31,8 +31,6 @@ spec:
             - --header=node=$(NODE_NAME)
             # One partition keeps the lines of a pod in order.
             - --map=.key=.headers.pod
-            # A quiet container's lines can be older than the topic's retention.
-            - --allow-expired
             # A line that is too large must not stop the others.
             - --failed=/var/log/klog/failed.jsonl
             - --http=0.0.0.0:9400

@@ -177,6 +177,50 @@ fn a_trimmed_start_offset_fails_after_the_remaining_records() {
 }
 
 #[test]
+fn offset_zero_is_the_oldest_record_unless_the_range_has_an_end() {
+    for_each_route(
+        |route| route.from_offset,
+        |scene, script| {
+            scene.ok("printf 'lost:lost\\nkept:kept\\n' | klog produce t -K:");
+            scene.ok("klog topic trim t -o 1 --yes");
+            let output = scene.run(&script.replace("-o 1", "-o 0"));
+            assert_eq!(
+                output.stderr.contains("was deleted"),
+                script.contains(":end"),
+                "{output:?}"
+            );
+            if !script.contains(":end") {
+                let delivered = output.assert_success().stdout;
+                assert!(
+                    (delivered + &scene.run("klog consume t -e -b $B").stdout).contains("kept")
+                );
+            }
+        },
+    );
+}
+
+#[test]
+fn a_missing_topic_is_awaited_only_without_an_end() {
+    for_each_route(
+        |route| route.follows_source,
+        |scene, script| {
+            let ending = match script.strip_suffix(" --follow") {
+                Some(ending) => ending.to_owned(),
+                None => format!("{script} -e"),
+            };
+            scene.run(&ending).assert_failure(1, &["topic 't' does not exist"]);
+
+            let mut job = MirrorProcess::spawn(&mut scene.command(&format!("exec {script} > out")));
+            job.expect_stderr("; waiting for it");
+            scene.add("first");
+            until("the record arrives", TEST_TIMEOUT, || {
+                scene.run("cat out; klog consume t -e -b $B").stdout.contains("first").then_some(())
+            });
+        },
+    );
+}
+
+#[test]
 fn trimmed_unread_records_fail_after_the_remaining_ones() {
     for_each_route(
         |route| route.resumes,
@@ -203,13 +247,20 @@ fn an_open_transaction_is_not_mistaken_for_the_end() {
     );
 }
 
-/// Checks the log, the health and the metrics of a route while `down` is away and comes back.
-fn expect_outage(scene: &Scene, script: &str, down: &ProxiedNode, verbs: [&str; 2]) {
-    scene.add("first");
+/// Starts a route that keeps running. Returns it with the address of its metrics.
+fn start_service(scene: &Scene, script: &str) -> (MirrorProcess, String) {
     let command = &mut scene.command(&format!("exec {script} --http 127.0.0.1:0 > /dev/null"));
     let mut job = MirrorProcess::spawn(command);
     let started = job.stderr_lines.find(|line| line.starts_with("klog: started ")).unwrap();
     let address = started.rsplit_once("http://").unwrap().1.strip_suffix("/metrics").unwrap();
+    (job, address.to_owned())
+}
+
+/// Checks the log, the health and the metrics of a route while `down` is away and comes back.
+fn expect_outage(scene: &Scene, script: &str, down: &ProxiedNode, verbs: [&str; 2]) {
+    scene.add("first");
+    let (mut job, address) = start_service(scene, script);
+    let address = address.as_str();
     let wait_for_metrics = |count: u32| {
         let lines = [format!("_records_out_total {count}\n"), "_lag_records 0\n".to_owned()];
         until("the records are counted", TEST_TIMEOUT, || {
@@ -227,6 +278,8 @@ fn expect_outage(scene: &Scene, script: &str, down: &ProxiedNode, verbs: [&str; 
     down.set_disconnected(true);
     job.expect_stderr(&format!("klog: cannot {}: ", verbs[0]));
     assert_eq!(get(address, "/health").0, 503);
+    let (_, page) = get(address, "/metrics");
+    assert!(!page.contains("klog_job_lag_") && page.contains("_losses_total 0\n"), "{page}");
     down.set_disconnected(false);
     job.expect_stderr(&format!(": {} again", verbs[1]));
     scene.add("second");
@@ -236,6 +289,29 @@ fn expect_outage(scene: &Scene, script: &str, down: &ProxiedNode, verbs: [&str; 
     kill(Pid::from_raw(job.child.id().cast_signed()), Signal::SIGTERM).unwrap();
     job.expect_stderr("klog: stopped ");
     assert!(job.child.wait().unwrap().success());
+}
+
+#[test]
+fn a_gap_counts_as_a_loss() {
+    for_each_route(
+        |route| route.follows_source,
+        |scene, script| {
+            // A mirror has no -o, so its gap is one between two runs.
+            let is_mirror = script.contains("mirror");
+            scene.add("first");
+            if is_mirror {
+                scene.ok("klog mirror $A $B -t t");
+            }
+            scene.ok("printf 'lost\\nkept\\n' | klog produce t; klog topic trim t -o 2 --yes");
+            let script = script.replace(" -o start", "") + if is_mirror { "" } else { " -o 1" };
+            let (_job, address) = start_service(scene, &script);
+            until("the gap is counted", TEST_TIMEOUT, || {
+                let (_, page) = get(&address, "/metrics");
+                let lines = ["_records_out_total 1\n", "_losses_total 1\n"];
+                lines.iter().all(|line| page.contains(line)).then_some(())
+            });
+        },
+    );
 }
 
 #[test]
@@ -265,6 +341,34 @@ fn a_record_past_the_retention_is_refused() {
             assert_eq!(scene.ok("klog consume t -e -b $B"), "");
         },
     );
+}
+
+#[test]
+fn a_shipper_passes_old_lines_and_damage_and_keeps_the_retention() {
+    let directory = tempfile::tempdir().unwrap();
+    let start = || ProxiedNode::with_arguments(&["--registry-listen", "127.0.0.1:0"]);
+    let scene = Scene { a: start(), b: start(), directory };
+    let ship = "klog produce t --follow log --input cri -e";
+    let line = "2001-01-01T00:00:00Z stdout F";
+    let retention = "klog topic config get t retention.ms";
+
+    // The topic is new at first, and then exists.
+    for word in ["new", "existing"] {
+        scene.ok(&format!("echo {line} {word} >> log; {ship} --create"));
+    }
+    assert!(!scene.ok(retention).contains("-1"));
+    scene.ok(&format!("echo {line} asked >> log; {ship} --keep-expired"));
+    assert!(scene.ok(retention).contains("-1"));
+
+    scene.ok(&format!(r"printf '\x00\x00{line} after\n \n{line} last\n' >> log"));
+    scene.run(ship).assert_failure(1, &["line 4", "line 5", "2 not stored"]);
+    scene.ok(ship);
+    assert!(scene.ok("klog consume t -e").ends_with("asked\nafter\nlast\n"));
+
+    // The wrong format stops a first run, and leaves no position.
+    let other = "klog produce u --follow log -e --input";
+    scene.run(&format!("{other} docker")).assert_failure(1, &["use --input cri"]);
+    assert!(scene.run(&format!("{other} cri")).stderr.contains("5 records"));
 }
 
 /// Creates a compacted `t` whose keys are where librdkafka puts them.

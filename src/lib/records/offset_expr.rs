@@ -68,6 +68,18 @@ impl OffsetExpr {
     }
 }
 
+impl OffsetRange {
+    /// Takes offset 0 without an end to mean the oldest record that exists, which is no gap.
+    pub fn with_zero_as_start(self) -> OffsetRange {
+        match self {
+            OffsetRange { from: Some(OffsetExpr::At(0)), to: None } => {
+                OffsetRange { from: Some(OffsetExpr::Start), to: None }
+            }
+            range => range,
+        }
+    }
+}
+
 /// Parses one offset expression.
 pub fn parse_offset(text: &str, now_ms: i64) -> Result<OffsetExpr, ToolError> {
     parse_expr(text, now_ms).ok_or_else(|| invalid(text))

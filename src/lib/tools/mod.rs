@@ -26,4 +26,4 @@ pub use cancellation::{CancellationToken, Ready};
 pub use endpoint::Endpoint;
 pub use reporter::Reporter;
 pub(crate) use reporter::Silent;
-pub use status::{Metric, Side, Status};
+pub use status::{Lag, Metric, Side, Status};

@@ -30,6 +30,13 @@ pub trait Reporter: Sync {
         }
     }
 
+    /// Counts a gap: records that were deleted before the operation read them.
+    fn count_gap(&self) {
+        if let Some(status) = self.status() {
+            status.losses.add(1);
+        }
+    }
+
     /// Reports the end of the outage, if there is one. Call it after a request has succeeded.
     fn recovered(&self, side: Side) {
         if let Some(notice) = self.status().and_then(|status| status.end_outage(side)) {

@@ -23,14 +23,10 @@ pub struct Status {
     pub bytes_out: Metric,
     /// The records that were skipped, or were sent to a dead-letter topic or a file.
     pub bad_records: Metric,
-    /// How often the end of a followed file was gone before it was read.
+    /// How often records, or the end of a followed file, were gone before they were read.
     pub losses: Metric,
-    /// The bytes that are known to have been there.
+    /// The bytes that are known to have been in those files.
     pub lost_bytes: Metric,
-    /// The records in the source that have not been read yet.
-    pub lag_records: Metric,
-    /// The age of the oldest of them, or 0 if there is none.
-    pub lag_ms: Metric,
     /// The records that were read, and that the target has not acknowledged.
     pub pending_records: Metric,
     /// For how long the target has acknowledged none of them.
@@ -39,9 +35,19 @@ pub struct Status {
     pub held_records: Metric,
     /// The time of the last commit in milliseconds since 1970, or 0 before the first.
     pub committed_at_ms: Metric,
+    lag: Mutex<Option<Lag>>,
     reading: Mutex<Reading>,
     /// The most serious error of the current outage of each [`Side`], with its notice.
     outages: Mutex<[Option<(Severity, String)>; 2]>,
+}
+
+/// What a tool has not read yet.
+#[derive(Clone, Copy, Debug)]
+pub struct Lag {
+    /// The number of records.
+    pub records: u64,
+    /// The age of the oldest of them if it is known, or 0 if there is none.
+    pub age_ms: Option<u64>,
 }
 
 /// How far a tool has come in the topics that it reads.
@@ -52,6 +58,8 @@ pub(super) struct Reading {
     pub share_group: Option<String>,
     /// The first offset of each partition that is not processed yet.
     pub positions: BTreeMap<TopicPartition, Offset>,
+    /// Whether the tool knows its partitions, and each of them has a position.
+    pub is_complete: bool,
 }
 
 /// A counter or a gauge.
@@ -87,6 +95,16 @@ impl Status {
         let mut reading = self.reading();
         reading.client = Some(client.clone());
         reading.share_group = Some(group.to_owned());
+        reading.is_complete = true;
+    }
+
+    /// Records the latest measurement of the lag, or that it is unknown.
+    pub fn set_lag(&self, lag: Option<Lag>) {
+        *self.lag.lock().unwrap_or_else(PoisonError::into_inner) = lag;
+    }
+
+    pub(super) fn lag(&self) -> Option<Lag> {
+        *self.lag.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the notice of the outage that lasts on this side, if there is one.

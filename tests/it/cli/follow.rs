@@ -308,6 +308,20 @@ fn tail_end_offsets_do_not_apply_to_a_recreated_topic() {
     consumer.expect("a\nb\n");
 }
 
+#[test]
+fn following_consumer_reads_topics_from_their_start_as_they_appear() {
+    for flags in ["a b", "a b -g g", "a b -g g --protocol consumer", "-r [ab]"] {
+        let node = Node::start();
+        let words = format!("{flags} -o end -X metadata.max.age.ms=50");
+        let mut consumer = ConsumeProcess::start(&node, &Vec::from_iter(words.split(' ')));
+        wait_for_stderr(&mut consumer, "waiting for it");
+        for topic in ["b", "a"] {
+            ok(&node, &["produce", topic], b"1\n");
+            consumer.expect("1\n");
+        }
+    }
+}
+
 /// The topic is missing for long enough that the consumer drops it.
 #[test]
 fn following_consumer_reads_a_recreated_topic() {

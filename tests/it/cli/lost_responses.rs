@@ -193,7 +193,8 @@ fn records_deleted_before_they_are_read_are_reported() {
     let other = Node::start();
     for (words, expected) in [
         ("consume t -e", 0),
-        ("consume t -e -o 0", 1),
+        ("consume t -e -o 0", 0),
+        ("consume t -o 0:9", 1),
         ("topic count t", 1),
         ("topic copy t c", 1),
         ("topic copy t c --allow-loss", 0),

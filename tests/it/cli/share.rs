@@ -405,6 +405,6 @@ fn invalid_flags_fail_before_the_group_is_created() {
         shell.run(&format!("take -e {flags}"), 2, message);
     }
     shell.run("klog consume t -e --exec cat", 2, "requires --share");
-    shell.run("klog consume missing --share g", 1, "does not exist");
+    shell.run("klog consume missing --share g -e", 1, "does not exist");
     shell.check("klog group list --names --no-headers", "");
 }

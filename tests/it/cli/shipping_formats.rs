@@ -4,9 +4,9 @@ use std::fs;
 use std::io::Write as _;
 use std::time::{Duration, SystemTime};
 
-use crate::support::Node;
 use crate::support::cli::ok_words;
 use crate::support::shipper::Shipper;
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 #[test]
 fn each_table_keeps_its_header_across_runs() {
@@ -79,6 +79,83 @@ fn docker_log_on_stdin_is_joined() {
     ok_words(&node, r"produce t --input docker --multiline ^\d", &input);
     let expected = "978307200000,stream=stderr,1 failed\n at a|978307200000,stream=stderr,2|";
     assert_eq!(ok_words(&node, "consume t -e -f %T,%h,%s|", ""), expected);
+}
+
+/// Returns CRI lines of one moment.
+fn cri(lines: &[&str]) -> String {
+    lines.iter().map(|line| format!("2001-01-01T00:00:00Z {line}\n")).collect()
+}
+
+fn wait_for_records(shipper: &Shipper, expected: &str) {
+    until(expected, TEST_TIMEOUT, || (shipper.records("%s|") == expected).then_some(()));
+}
+
+#[test]
+fn idle_part_holds_back_no_other_stream_and_is_sent() {
+    let node = Node::start();
+    let mut shipper = Shipper::new(node.address(), "t", "--follow a.log --input cri");
+    let _runtime = shipper.writer("a.log");
+    shipper.append("a.log", cri(&["stderr P Loading", "stdout F 1", "stdout F 2"]));
+    shipper.start();
+    until("all is sent", TEST_TIMEOUT, || {
+        let records = shipper.records("%s|");
+        ["1|2|Loading|", "Loading|1|2|"].contains(&records.as_str()).then_some(())
+    });
+    let before = shipper.records("%s|");
+    shipper.append("a.log", cri(&["stderr F done"]));
+    wait_for_records(&shipper, &format!("{before}done|"));
+}
+
+/// Each run is killed while one stream is ahead of the other.
+#[test]
+fn killed_shipper_sends_each_line_of_both_streams_once() {
+    let node = Node::start();
+    let flags = r"--follow a.log --input cri --multiline ^\d --rate 200 --txn x";
+    let mut shipper = Shipper::new(node.address(), "t", flags);
+    let mut expected = Vec::new();
+    for round in 0..4 {
+        let mut lines = vec![format!("stderr F {round} failed"), "stderr P  at".to_owned()];
+        for number in 0..50 {
+            lines.push(format!("stdout F {round}.{number}"));
+            lines.push("stdout F  more".to_owned());
+            expected.push(format!("{round}.{number}\n more"));
+        }
+        lines.push("stderr F  main".to_owned());
+        expected.push(format!("{round} failed\n at main"));
+        shipper.append("a.log", cri(&Vec::from_iter(lines.iter().map(String::as_str))));
+        shipper.start();
+        let text = format!("{round}.1\n");
+        until(&text, TEST_TIMEOUT, || {
+            let read = shipper.klog("consume t --timeout 200ms").stdout;
+            read.contains(&text).then_some(())
+        });
+        shipper.kill();
+    }
+    assert_eq!(shipper.run_once(""), Some(0));
+    let records = shipper.records("%s|");
+    let mut records = Vec::from_iter(records.split_terminator('|'));
+    records.sort_unstable();
+    expected.sort();
+    assert_eq!(records, expected);
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs to detect writers")]
+fn part_is_joined_across_runs() {
+    let node = Node::start();
+    let mut shipper = Shipper::new(node.address(), "t", "--follow a.log --input cri");
+    // A file with a writer and a later date does not look idle to a run with -e.
+    let runtime = shipper.writer("a.log");
+    for (lines, expected) in [
+        (&["stderr P a", "stdout F 1"][..], "1|"),
+        (&["stdout F 2", "stdout P 3", "stderr F b"], "1|ab|2|"),
+        (&["stdout F 4"], "1|ab|2|34|"),
+    ] {
+        shipper.append("a.log", cri(lines));
+        runtime.set_modified(SystemTime::now() + Duration::from_secs(600)).unwrap();
+        assert_eq!(shipper.run_once(""), Some(0));
+        assert_eq!(shipper.records("%s|"), expected);
+    }
 }
 
 /// The kubelet compresses a file one rotation later, and gives it the time of that.

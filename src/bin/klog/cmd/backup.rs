@@ -266,8 +266,8 @@ impl Runner<'_> {
                 format!("topic '{name}' does not exist, or you are not authorized to describe it");
             let failure = Failure::failed(Code::UnknownTopic, message)
                 .hint("to list topics, run: klog topic list");
-            // The run must record that a saved topic is gone.
-            if !self.backup.has_topic(name)? {
+            // The run must record that a saved topic is gone. With --follow, the topic may appear.
+            if !self.args.follow && !self.backup.has_topic(name)? {
                 return Err(failure.into());
             }
             failures.push(failure);

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use klog::client::{Cluster, TopicInfo, Topics};
@@ -221,12 +222,15 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     require_acks(to.endpoint())?;
     from.prefer_current();
     to.prefer_current();
-    let source = from.block_on(from.client.metadata(Topics::All))?;
-    let target = to.block_on(to.client.metadata(Topics::All)).context("target cluster")?;
-    require_distinct_clusters(&source, &target)?;
-
-    let mut topics =
-        select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
+    let timeout = if follows && !out.dry_run { Duration::MAX } else { Duration::ZERO };
+    let (source, target, mut topics) = from.await_topic(timeout, || {
+        let source = from.block_on(from.client.metadata(Topics::All))?;
+        let target = to.block_on(to.client.metadata(Topics::All)).context("target cluster")?;
+        require_distinct_clusters(&source, &target)?;
+        let topics =
+            select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
+        Ok((source, target, topics))
+    })?;
     let names = args.topic.iter().map(String::as_str);
     let spared = RefCell::new(SparedTopics::except(names.chain(["_schemas"])));
     let leave_out = |topics: &mut Vec<TopicInfo>, source: &Cluster| {

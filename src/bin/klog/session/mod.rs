@@ -3,6 +3,7 @@
 
 pub mod client_file;
 mod config;
+mod missing_topic;
 pub mod profiles;
 pub mod registry;
 pub mod registry_keys;

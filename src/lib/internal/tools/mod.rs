@@ -1,7 +1,8 @@
 //! The parts of `tools` that are used.
 
 pub use crate::tools::{
-    CancellationToken, Endpoint, Metric, Ready, Reporter, Side, Status, ToolError, ToolErrorKind,
+    CancellationToken, Endpoint, Lag, Metric, Ready, Reporter, Side, Status, ToolError,
+    ToolErrorKind,
 };
 
 pub mod admin;
@@ -27,7 +28,7 @@ pub mod copy;
 pub mod follow {
     pub use crate::tools::follow::{
         Chunk, ContainerFormat, FilePattern, Flush, FollowParams, Follower, Inheritance,
-        LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE, Malformed, Message, Stored, pod_of,
+        LINE_BYTES_MAX, LineSplitter, Malformed, Message, SentLines, Stored, pod_of,
     };
 }
 

@@ -71,8 +71,9 @@ impl LagAges {
         self.now_ms = now_ms();
     }
 
-    /// Returns the age of the oldest first record of the ranges, in milliseconds.
-    pub(super) async fn oldest(&mut self, client: &Client, mut unread: Ranges) -> u64 {
+    /// Returns the age of the oldest first record of the ranges in milliseconds, if all are known.
+    pub(super) async fn oldest(&mut self, client: &Client, mut unread: Ranges) -> Option<u64> {
+        let ranges_count = unread.len();
         self.found.retain(|(tp, start), _| unread.get(tp).is_some_and(|it| it.start == *start));
         self.found.retain(|_, found| *found != FirstUnread::Nothing);
         unread.retain(|tp, range| !self.found.contains_key(&(tp.clone(), range.start)));
@@ -80,11 +81,17 @@ impl LagAges {
             let _ =
                 tokio::time::timeout(READ_TIMEOUT, Box::pin(self.read(client, vec![unread]))).await;
         }
-        let age = |found: &FirstUnread| match found {
-            FirstUnread::WrittenAt(ms) => now_ms().saturating_sub(*ms).max(0).unsigned_abs(),
-            FirstUnread::Nothing | FirstUnread::Unknown => 0,
-        };
-        self.found.values().map(age).max().unwrap_or(0)
+        let mut oldest_ms = 0;
+        for found in self.found.values() {
+            match found {
+                FirstUnread::WrittenAt(ms) => {
+                    oldest_ms = oldest_ms.max(now_ms().saturating_sub(*ms))
+                }
+                FirstUnread::Nothing => {}
+                FirstUnread::Unknown => return None,
+            }
+        }
+        (self.found.len() == ranges_count).then_some(oldest_ms.unsigned_abs())
     }
 
     /// Returns the age of the lag in one partition, in milliseconds. It is zero if no record is

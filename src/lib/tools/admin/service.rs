@@ -17,7 +17,7 @@ use crate::net::monitor::{self, Monitored, Page};
 use crate::os::Acceptor;
 use crate::tools::read::source::Ranges;
 use crate::tools::status::Reading;
-use crate::tools::{Side, Status};
+use crate::tools::{Lag, Side, Status};
 use crate::types::{Offset, TopicPartition};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -61,19 +61,19 @@ impl Service {
         let mut ages = LagAges::default();
         loop {
             let mut reading = status.reading().clone();
+            let mut lag = status.lag();
             if let Some(client) = reading.client.take() {
-                let measuring = self.measure_lag(&client, &mut reading, &mut ages);
-                // During an outage, the last values stay.
-                let _ = tokio::time::timeout(SAMPLE_TIMEOUT, Box::pin(measuring)).await;
+                let measuring = measure_lag(&client, &mut reading, &mut ages);
+                let measured = tokio::time::timeout(SAMPLE_TIMEOUT, Box::pin(measuring)).await;
+                lag = measured.ok().flatten();
+                status.set_lag(lag.filter(|_| reading.is_complete));
             }
             let progress = (status.records_out.get() + status.bad_records.get(), reading.positions);
             // The rest of a share group's lag may be the work of other members.
-            let work = if reading.share_group.is_some() {
-                &status.held_records
-            } else {
-                &status.lag_records
+            let has_work = match reading.share_group {
+                Some(_) => status.held_records.get() > 0,
+                None => lag.is_some_and(|lag| lag.records > 0),
             };
-            let has_work = work.get() > 0;
             let stall = &self.stall;
             stall.lock().unwrap_or_else(PoisonError::into_inner).add(
                 progress,
@@ -84,47 +84,15 @@ impl Service {
         }
     }
 
-    async fn measure_lag(
-        &self,
-        client: &Client,
-        reading: &mut Reading,
-        ages: &mut LagAges,
-    ) -> Option<()> {
-        let admin = client.admin();
-        let mut known_lags = BTreeMap::new();
-        if let Some(group) = &reading.share_group {
-            for (tp, offset) in admin.share_group_offsets(group).await.ok()? {
-                known_lags.extend(offset.lag.map(|lag| (tp.clone(), lag)));
-                reading.positions.extend(offset.start.map(|start| (tp, start)));
-            }
-        }
-        let request = reading.positions.keys().map(|tp| (tp.clone(), OffsetSpec::Latest));
-        let isolation = client.config().consumer.isolation;
-        let ends = admin.list_offsets(&Vec::from_iter(request), isolation).await.ok()?;
-
-        let mut unread = Ranges::new();
-        let mut lag = 0;
-        for (tp, listed) in ends {
-            let start = reading.positions.get(&tp).copied();
-            let Some((start, end)) = start.zip(listed.ok().and_then(|it| it.offset)) else {
-                continue;
-            };
-            if start < end {
-                lag += known_lags.get(&tp).copied().unwrap_or((end - start).get());
-                unread.insert(tp, start..end);
-            }
-        }
-        self.status.lag_records.set(lag.unsigned_abs());
-        self.status.lag_ms.set(ages.oldest(client, unread).await);
-        Some(())
+    fn outage(&self) -> Option<String> {
+        self.status.outage(Side::Source).or_else(|| self.status.outage(Side::Target))
     }
 
     /// Returns why the tool makes no progress.
     fn problem(&self) -> Option<String> {
-        let outage = self.status.outage(Side::Source).or_else(|| self.status.outage(Side::Target));
         let stalled =
             self.stall.lock().unwrap_or_else(PoisonError::into_inner).stalled_for(Instant::now());
-        outage.or(stalled.map(|time| {
+        self.outage().or(stalled.map(|time| {
             format!("stalled: records are waiting, and none was finished for {} s", time.as_secs())
         }))
     }
@@ -138,27 +106,33 @@ impl Service {
             ("records_out", "Records that were written or processed.", &status.records_out),
             ("bytes_out", "Bytes that were written or processed.", &status.bytes_out),
             ("bad_records", "Records that were skipped or set aside.", &status.bad_records),
-            ("losses", "Files whose last lines were gone before they were read.", &status.losses),
-            ("lost_bytes", "Bytes that those files are known to have lost.", &status.lost_bytes),
+            (
+                "losses",
+                "Gaps: records or lines that were gone before they were read.",
+                &status.losses,
+            ),
+            ("lost_bytes", "Bytes that followed files are known to have lost.", &status.lost_bytes),
         ] {
             let samples = vec![(String::new(), counter.get() as f64)];
             page.add(&format!("klog_job_{name}_total"), "counter", help, samples);
         }
         let seconds = |ms: u64| ms as f64 / 1000.0;
-        let lag_records = status.lag_records.get() + status.pending_records.get();
-        let lag_ms = status.lag_ms.get().max(status.pending_ms.get());
-        for (name, help, value) in [
-            ("lag_records", "Records that are not finished yet.", lag_records as f64),
-            ("lag_seconds", "Age of the oldest waiting record.", seconds(lag_ms)),
-            (
-                "last_commit_timestamp_seconds",
-                "Time of the last commit, or 0 before the first.",
-                seconds(status.committed_at_ms.get()),
-            ),
-            ("healthy", "1 if /health succeeds, otherwise 0.", f64::from(self.problem().is_none())),
-        ] {
-            page.gauge(&format!("klog_job_{name}"), help, value);
+        // A tool that waits for a broker cannot keep its lag up to date.
+        if let Some(Lag { records, age_ms }) = status.lag().filter(|_| self.outage().is_none()) {
+            let records = (records + status.pending_records.get()) as f64;
+            page.gauge("klog_job_lag_records", "Records that are not finished yet.", records);
+            if let Some(age_ms) = age_ms {
+                let age = seconds(age_ms.max(status.pending_ms.get()));
+                page.gauge("klog_job_lag_seconds", "Age of the oldest waiting record.", age);
+            }
         }
+        page.gauge(
+            "klog_job_last_commit_timestamp_seconds",
+            "Time of the last commit, or 0 before the first.",
+            seconds(status.committed_at_ms.get()),
+        );
+        let is_healthy = f64::from(self.problem().is_none());
+        page.gauge("klog_job_healthy", "1 if /health succeeds, otherwise 0.", is_healthy);
         page.add_process();
         page
     }
@@ -192,6 +166,33 @@ impl StallDetector {
     fn stalled_for(&self, now: Instant) -> Option<Duration> {
         self.since.map(|since| now - since).filter(|time| *time >= STALLED_AFTER)
     }
+}
+
+/// Returns `None` unless the end of every partition is known.
+async fn measure_lag(client: &Client, reading: &mut Reading, ages: &mut LagAges) -> Option<Lag> {
+    let admin = client.admin();
+    let mut known_lags = BTreeMap::new();
+    if let Some(group) = &reading.share_group {
+        for (tp, offset) in admin.share_group_offsets(group).await.ok()? {
+            known_lags.extend(offset.lag.map(|lag| (tp.clone(), lag)));
+            reading.positions.extend(offset.start.map(|start| (tp, start)));
+        }
+    }
+    let request = reading.positions.keys().map(|tp| (tp.clone(), OffsetSpec::Latest));
+    let isolation = client.config().consumer.isolation;
+    let ends = admin.list_offsets(&Vec::from_iter(request), isolation).await.ok()?;
+
+    let mut unread = Ranges::new();
+    let mut lag = 0;
+    for (tp, listed) in ends {
+        let start = *reading.positions.get(&tp)?;
+        let end = listed.ok()?.offset?;
+        if start < end {
+            lag += known_lags.get(&tp).copied().unwrap_or((end - start).get());
+            unread.insert(tp, start..end);
+        }
+    }
+    Some(Lag { records: lag.unsigned_abs(), age_ms: ages.oldest(client, unread).await })
 }
 
 #[cfg(test)]

@@ -202,6 +202,7 @@ impl<'a> Copier<'a> {
     /// Reports the offsets that the source had deleted before the run, if there are any.
     pub(super) fn on_gap(&mut self, tp: &TopicPartition, skipped: Range<Offset>) {
         if let Some(error) = gap_error(tp, skipped) {
+            self.params.reporter.count_gap();
             self.report_gap(tp, error);
         }
     }

@@ -1,14 +1,25 @@
 //! Reads the logs that container runtimes write, in which a long line is split into several.
+//!
+//! Each stream is joined apart, so an incomplete record holds back only its own stream. A file's
+//! position stays before that record, and [`SentLines`] says what was sent after it.
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use jiff::Timestamp;
-use serde::Deserialize;
+use memchr::{memmem, memrchr};
+use regex::bytes::Regex;
+use serde::{Deserialize, Serialize};
 
-use super::line::{Flush, line_len, without_newline};
+use super::line::{
+    Flush, LAST_LINE_IDLE, MULTILINE_BYTES_MAX, MULTILINE_IDLE, line_len, without_newline,
+};
+use crate::types::text::bom_len;
 
 const STREAMS: [&str; 2] = ["stdout", "stderr"];
-/// A split line ends here, so that one which never ends does not hold back the other stream.
+/// The malformed lines count as a third stream.
+const MALFORMED: usize = STREAMS.len();
+/// A split line ends this far after its start, which limits how much is read again.
 const JOINED_BYTES_MAX: usize = 16 << 20;
 /// The length of a container's id in hex digits.
 const CONTAINER_ID_LEN: usize = 64;
@@ -40,20 +51,50 @@ pub struct Malformed<'a> {
     pub line: &'a [u8],
     /// The error message.
     pub reason: &'static str,
+    /// Whether it is in the other format, and therefore not just damaged.
+    pub is_other_format: bool,
 }
 
+/// A record and its place in the input.
+#[derive(Debug)]
+pub struct Joined<'a> {
+    /// The record.
+    pub message: Result<Message<'a>, Malformed<'a>>,
+    /// The offset of its first line in the input.
+    pub start: usize,
+    /// The number of that line.
+    pub line: u64,
+    /// Whether no later line can belong to it.
+    pub is_complete: bool,
+    stream: usize,
+    last_line: u64,
+}
+
+/// The number of each stream's last line that was sent, or 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SentLines([u64; MALFORMED + 1]);
+
 /// One line of the file.
-pub(super) struct Entry<'a> {
-    time: &'a str,
+struct Entry<'a> {
+    time_ms: i64,
     /// An index into [`STREAMS`].
     stream: usize,
-    pub text: Cow<'a, [u8]>,
+    text: Cow<'a, [u8]>,
+    is_partial: bool,
+}
+
+/// The record of a stream that its next line may continue.
+#[derive(Clone, Copy)]
+struct Open {
+    index: usize,
+    /// The time of its last line.
+    time_ms: i64,
     is_partial: bool,
 }
 
 impl ContainerFormat {
     /// Parses a line without its newline.
-    pub(super) fn entry(self, line: &[u8]) -> Option<Entry<'_>> {
+    fn entry(self, line: &[u8]) -> Option<Entry<'_>> {
         #[derive(Deserialize)]
         struct Json<'a> {
             #[serde(borrow)]
@@ -62,17 +103,18 @@ impl ContainerFormat {
             time: &'a str,
         }
         let index_of = |name: &[u8]| STREAMS.iter().position(|stream| stream.as_bytes() == name);
+        let millis_of = |time: &str| Some(time.parse::<Timestamp>().ok()?.as_millisecond());
         match self {
             ContainerFormat::Cri => {
                 let mut parts = line.splitn(4, |byte| *byte == b' ');
-                let time = str::from_utf8(parts.next()?).ok()?;
+                let time_ms = millis_of(str::from_utf8(parts.next()?).ok()?)?;
                 let stream = index_of(parts.next()?)?;
                 let is_partial = match parts.next()? {
                     [tag @ (b'P' | b'F')] | [tag @ (b'P' | b'F'), b':', ..] => *tag == b'P',
                     _ => return None,
                 };
                 Some(Entry {
-                    time,
+                    time_ms,
                     stream,
                     text: parts.next().unwrap_or_default().into(),
                     is_partial,
@@ -84,7 +126,7 @@ impl ContainerFormat {
                 let is_partial = text.last() != Some(&b'\n');
                 text.truncate(without_newline(&text).len());
                 Some(Entry {
-                    time,
+                    time_ms: millis_of(time)?,
                     stream: index_of(stream.as_bytes())?,
                     text: text.into(),
                     is_partial,
@@ -93,66 +135,119 @@ impl ContainerFormat {
         }
     }
 
-    /// Returns the length of the first lines after which neither stream is within a split line.
-    pub(super) fn joined_len(self, input: &[u8], flush: Flush) -> Option<usize> {
-        let mut is_open = [false; STREAMS.len()];
-        let mut len = 0;
-        while let Some(next_len) = line_len(&input[len..], flush) {
-            if let Some(entry) = self.entry(without_newline(&input[len..len + next_len])) {
-                is_open[entry.stream] = entry.is_partial;
-            }
-            len += next_len;
-            if !is_open.contains(&true) || len > JOINED_BYTES_MAX {
-                return Some(len);
-            }
+    /// Returns the damaged start of a line, and the entry after it. After a crash, the runtime
+    /// appends to the NULs or the half line that it has left.
+    fn parse(self, line: &[u8]) -> (Option<Malformed<'_>>, Option<Entry<'_>>) {
+        if let Some(entry) = self.entry(line) {
+            return (None, Some(entry));
         }
-        (flush == Flush::All && len > 0).then_some(len)
+        let after_nuls = memrchr(0, line).map(|at| at + 1);
+        let resumed_at = after_nuls.max(memmem::rfind(line, br#"{"log":""#)).unwrap_or(0);
+        let entry = self.entry(&line[resumed_at..]);
+        let line = if entry.is_some() { &line[..resumed_at] } else { line };
+        let (other, reason) = match self {
+            ContainerFormat::Cri => (
+                ContainerFormat::Docker,
+                "expected TIME STREAM TAG TEXT; for JSON lines, use --input docker",
+            ),
+            ContainerFormat::Docker => (
+                ContainerFormat::Cri,
+                "expected JSON with log, stream and time; for the logs of containerd or CRI-O, \
+                 use --input cri",
+            ),
+        };
+        (Some(Malformed { line, reason, is_other_format: other.entry(line).is_some() }), entry)
     }
 
-    /// Joins split lines. A line that `continues` joins the one before it in its stream too.
-    pub(super) fn messages<'a>(
+    /// Returns the records in `input` that were not `sent`, in the order of their first lines, and
+    /// the length of the lines that it has read. `input` starts with line number `first`. A line
+    /// that does not match `first_line` joins the one before it in its stream.
+    pub fn join<'a>(
         self,
-        lines: &'a [u8],
-        continues: impl Fn(&[u8]) -> bool,
-    ) -> Vec<Result<Message<'a>, Malformed<'a>>> {
-        let mut messages: Vec<Result<Message<'a>, _>> = Vec::new();
-        // The index of each stream's last message, and whether its last line is incomplete.
-        let mut last: [Option<(usize, bool)>; STREAMS.len()] = Default::default();
-        let lines = lines.split_inclusive(|byte| *byte == b'\n').map(without_newline);
-        for line in lines.filter(|line| !line.is_empty()) {
-            let timed = |entry: Entry<'a>| Some((entry.time.parse::<Timestamp>().ok()?, entry));
-            let Some((time, Entry { stream, text, is_partial, .. })) =
-                self.entry(line).and_then(timed)
-            else {
-                messages.push(Err(Malformed { line, reason: self.malformed() }));
-                continue;
+        input: &'a [u8],
+        flush: Flush,
+        (first, sent): (u64, SentLines),
+        first_line: Option<&Regex>,
+    ) -> (Vec<Joined<'a>>, usize) {
+        let mut records: Vec<Joined<'a>> = Vec::new();
+        let mut open: [Option<Open>; STREAMS.len()] = Default::default();
+        let mut now_ms = 0;
+        let mut end = 0;
+        for line in first.. {
+            let start = end;
+            let Some(len) = line_len(&input[start..], flush) else { break };
+            end += len;
+            let text = without_newline(&input[start..end]);
+            let new = |stream, message| Joined {
+                message,
+                start,
+                line,
+                is_complete: true,
+                stream,
+                last_line: line,
             };
-            let earlier = last[stream].filter(|(_, is_open)| *is_open || continues(&text));
-            let index = earlier.map_or(messages.len(), |(index, _)| index);
-            if let Some(Ok(message)) = messages.get_mut(index) {
-                let separator = earlier.is_some_and(|(_, is_open)| !is_open).then_some(&b'\n');
-                message.text.to_mut().extend(separator.into_iter().chain(&*text));
-            } else {
-                messages.push(Ok(Message {
-                    timestamp: time.as_millisecond(),
-                    stream: STREAMS[stream],
-                    text,
-                }));
+            let (malformed, entry) = self.parse(&text[bom_len(text)..]);
+            if let Some(malformed) = malformed
+                && !text.is_empty()
+                && line > sent.0[MALFORMED]
+            {
+                records.push(new(MALFORMED, Err(malformed)));
             }
-            last[stream] = Some((index, is_partial));
+            let Some(Entry { time_ms, stream, text, is_partial }) = entry else { continue };
+            now_ms = time_ms;
+            if line <= sent.0[stream] {
+                continue;
+            }
+
+            let earlier = open[stream].filter(|earlier| {
+                let continues =
+                    earlier.is_partial || first_line.is_some_and(|it| !it.is_match(&text));
+                continues && end - records[earlier.index].start <= earlier.limits().1
+            });
+            let index = earlier.map_or(records.len(), |earlier| earlier.index);
+            if let Some(Joined { message: Ok(message), last_line, .. }) = records.get_mut(index) {
+                let separator = earlier.is_some_and(|it| !it.is_partial).then_some(&b'\n');
+                message.text.to_mut().extend(separator.into_iter().chain(&*text));
+                *last_line = line;
+            } else {
+                let message = Message { timestamp: time_ms, stream: STREAMS[stream], text };
+                records.push(new(stream, Ok(message)));
+            }
+            let may_continue = is_partial || first_line.is_some();
+            open[stream] = may_continue.then_some(Open { index, time_ms, is_partial });
         }
-        messages
+
+        for last in open.into_iter().flatten() {
+            let (idle, bytes_max) = last.limits();
+            let record = &mut records[last.index];
+            // The other stream may keep the file from ever being idle. Its lines tell the time.
+            let is_idle = flush >= if last.is_partial { Flush::Parts } else { Flush::Lines }
+                || now_ms - last.time_ms > idle.as_millis() as i64;
+            record.is_complete = is_idle || end - record.start > bytes_max;
+        }
+        (records, end)
+    }
+}
+
+impl Open {
+    /// Returns how long the record waits for its next line, and how much of the file it may span.
+    fn limits(self) -> (Duration, usize) {
+        if self.is_partial {
+            (LAST_LINE_IDLE, JOINED_BYTES_MAX)
+        } else {
+            (MULTILINE_IDLE, MULTILINE_BYTES_MAX)
+        }
+    }
+}
+
+impl SentLines {
+    /// Adds the next record of a stream.
+    pub fn add(&mut self, record: &Joined<'_>) {
+        self.0[record.stream] = record.last_line;
     }
 
-    fn malformed(self) -> &'static str {
-        match self {
-            ContainerFormat::Cri => {
-                "expected TIME STREAM TAG TEXT; for JSON lines, use --input docker"
-            }
-            ContainerFormat::Docker => {
-                "expected JSON with log, stream and time; for the logs of containerd or CRI-O, use --input cri"
-            }
-        }
+    pub(super) fn is_empty(&self) -> bool {
+        *self == SentLines::default()
     }
 }
 
@@ -178,32 +273,55 @@ pub fn pod_of(path: &str) -> Option<[&str; 3]> {
 mod tests {
     use super::*;
 
+    /// Returns the texts of the records, with `!` for a malformed line and `…` after an incomplete
+    /// record. `@N` in `lines` is a time of N seconds.
+    fn joined(format: ContainerFormat, lines: &str, flush: Flush, first_line: &str) -> String {
+        let time = regex::Regex::new("@([0-9])").expect("is a pattern");
+        let lines = time.replace_all(lines, "1970-01-01T00:00:0${1}Z");
+        let first_line = Regex::new(first_line).ok().filter(|_| !first_line.is_empty());
+        let (records, _) =
+            format.join(lines.as_bytes(), flush, (1, SentLines::default()), first_line.as_ref());
+        let text = |record: &Joined<'_>| {
+            let text = record.message.as_ref().map_or(&b"!"[..], |message| &message.text);
+            format!(
+                "{}{}",
+                String::from_utf8_lossy(text),
+                if record.is_complete { "" } else { "…" }
+            )
+        };
+        Vec::from_iter(records.iter().map(text)).join("|")
+    }
+
     #[test]
     fn streams_are_joined_apart() {
-        let cri = "T stdout P a\nT stderr F x\nT stdout F  b\r\n";
-        let docker = concat!(
-            r#"{"log":"a","stream":"stdout","time":"T"}"#,
-            "\n",
-            r#"{"log":"x\n","stream":"stderr","time":"T","attrs":{}}"#,
-            "\n",
-            r#"{"log":" b\r\n","stream":"stdout","time":"T"}"#,
-            "\n",
-        );
-        for (format, text) in [(ContainerFormat::Cri, cri), (ContainerFormat::Docker, docker)] {
-            let lines = text.replace('T', "1970-01-01T01:00:01.002999+01:00").into_bytes();
-            assert_eq!(format.joined_len(&lines.repeat(2), Flush::Nothing), Some(lines.len()));
-            assert_eq!(format.joined_len(&lines[..lines.len() - 1], Flush::Lines), None);
-            let message = |stream, text: &'static str| {
-                Ok(Message { timestamp: 1002, stream, text: text.as_bytes().into() })
-            };
-            assert_eq!(
-                format.messages(&lines, |_| false),
-                [message("stdout", "a b"), message("stderr", "x")]
-            );
-            assert!(matches!(
-                format.messages(text.as_bytes(), |_| false)[..],
-                [Err(_), Err(_), Err(_)]
-            ));
+        let part = "@0 stderr P a\n@1 stdout F x\n";
+        let traces = "@0 stderr F 1\n@0 stdout F 2\n@0 stderr F  a\n@0 stdout F 3\n";
+        for (lines, flush, first_line, expected) in [
+            ("@0 stdout P a\n@0 stderr F x\n@9 stdout F  b\r\n", Flush::Nothing, "", "a b|x"),
+            (part, Flush::Lines, "", "a…|x"),
+            (part, Flush::Parts, "", "a|x"),
+            ("@0 stderr P a\n@6 stdout F x\n@6 stderr F b", Flush::Nothing, "", "a|x"),
+            (traces, Flush::Nothing, "^[0-9]", "1\n a…|2|3…"),
+            (traces, Flush::Lines, "^[0-9]", "1\n a|2|3"),
+            ("@0 stderr F 1\n@1 stdout F 2\n", Flush::Nothing, "^[0-9]", "1|2…"),
+        ] {
+            assert_eq!(joined(ContainerFormat::Cri, lines, flush, first_line), expected, "{lines}");
+        }
+    }
+
+    #[test]
+    fn the_line_after_damage_is_kept() {
+        let cri = "@0 stdout F a\n";
+        let docker = "{\"log\":\"a\\r\\n\",\"stream\":\"stdout\",\"time\":\"@0\",\"attrs\":{}}\n";
+        for (format, line, damage) in [
+            (ContainerFormat::Cri, cri, "\0\0"),
+            (ContainerFormat::Cri, cri, " \n"),
+            (ContainerFormat::Docker, docker, "\0\0"),
+            (ContainerFormat::Docker, docker, "{\"log\":\"ha"),
+            (ContainerFormat::Docker, docker, "{\"log\":\"ha\n"),
+        ] {
+            let lines = [line, damage, line].concat();
+            assert_eq!(joined(format, &lines, Flush::Nothing, ""), "a|!|a", "{lines}");
         }
     }
 

@@ -4,6 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use super::container::SentLines;
 use super::content::{Content, WINDOW_BYTES};
 use super::listing::{Listed, LogName};
 use super::names::{suffix_origins, without_compression};
@@ -87,6 +88,7 @@ impl Generation {
             fingerprint,
             state: State::Followed,
             columns: Vec::new(),
+            sent: SentLines::default(),
         };
         Generation { path: file.path, content: Some(content), ..Generation::stored(position) }
     }

@@ -28,16 +28,17 @@ use memchr::{memchr_iter, memrchr};
 
 use super::{Reporter, ToolError, ToolErrorKind};
 use catalog::{Catalog, ScanOutcome};
-pub use container::{ContainerFormat, Malformed, Message, pod_of};
+pub use container::{ContainerFormat, Malformed, Message, SentLines, pod_of};
 use content::{FileId, Stamp, age, is_moved, window_len};
 pub use line::Flush;
+use line::LAST_LINE_IDLE;
 use listing::Scope;
 pub use pattern::FilePattern;
 use position::{Fingerprint, Position};
-pub use split::{LineSplitter, MULTILINE_IDLE};
+pub use split::LineSplitter;
 use stored::Keys;
 pub use stored::{Inheritance, Stored};
-use tail::{LAST_LINE_IDLE, Timer};
+use tail::Timer;
 
 /// The size of one read, small enough to still be in the cache when it is split.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -113,6 +114,8 @@ pub struct Chunk<'a> {
     pub bytes: &'a [u8],
     /// What to do with that record.
     pub flush: Flush,
+    /// The lines in the bytes that were already sent.
+    pub sent: SentLines,
 }
 
 enum Step {
@@ -297,7 +300,18 @@ impl Follower {
         let position = &self.catalog.generations[&number].position;
         let offset = position.fingerprint.offset;
         let bytes = &self.buffer[window_len(offset)..];
-        Chunk { name: &position.name, offset, line: position.lines + 1, bytes, flush: self.flush }
+        let Position { name, lines, sent, .. } = position;
+        Chunk { name, offset, line: lines + 1, bytes, flush: self.flush, sent: *sent }
+    }
+
+    /// Stores with the position of a generation which of its later lines were sent.
+    pub fn set_sent(&mut self, number: u64, sent: SentLines) {
+        if let Some(generation) = self.catalog.generations.get_mut(&number)
+            && generation.position.sent != sent
+        {
+            generation.position.sent = sent;
+            self.catalog.changed.insert(number);
+        }
     }
 
     /// Returns the columns that were stored for a generation, or else for the latest one of its log.

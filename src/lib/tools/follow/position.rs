@@ -7,6 +7,7 @@ use memchr::memchr_iter;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::container::SentLines;
 use super::content::{Content, FileId, Stamp, WINDOW_BYTES};
 use crate::records::{ToolError, ToolErrorKind};
 
@@ -53,6 +54,9 @@ pub(super) struct Position {
     /// The names of the columns, if the content is a table.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub columns: Vec<String>,
+    /// How far each stream of a container's log was sent, which can be past the offset.
+    #[serde(default, skip_serializing_if = "SentLines::is_empty")]
+    pub sent: SentLines,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

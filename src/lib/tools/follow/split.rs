@@ -6,15 +6,11 @@ use std::time::Duration;
 use memchr::{memmem, memrchr};
 use regex::bytes::Regex;
 
-use super::container::{ContainerFormat, Malformed, Message};
-use super::line::{Flush, line_len, without_newline};
+use super::container::ContainerFormat;
+use super::line::{
+    Flush, LAST_LINE_IDLE, MULTILINE_BYTES_MAX, MULTILINE_IDLE, line_len, without_newline,
+};
 use crate::types::text::bom_len;
-
-/// A group of lines ends when no input has arrived for this long.
-pub const MULTILINE_IDLE: Duration = Duration::from_millis(500);
-/// A group of lines ends before it would exceed this, which is half of the default
-/// `max.message.bytes`.
-const MULTILINE_BYTES_MAX: usize = 512 << 10;
 
 /// Finds the ends of records. The default makes each line a record.
 #[derive(Clone, Debug, Default)]
@@ -31,18 +27,15 @@ impl LineSplitter {
         self.first_line.is_some() || self.container.is_some()
     }
 
-    /// Returns the length of the first record with its newline, or `None` if it is incomplete.
+    /// Returns the length of the first record with its newline, or `None` if it is incomplete. For
+    /// a container's log, it is that of the first line: only [`ContainerFormat::join`] knows more.
     #[inline]
     pub fn record_len(&self, input: &[u8], flush: Flush) -> Option<usize> {
-        let whole_line_len = |input| match self.container {
-            Some(format) => format.joined_len(input, flush),
-            None => line_len(input, flush),
-        };
-        let mut len = whole_line_len(input)?;
-        if self.first_line.is_none() {
+        let mut len = line_len(input, flush)?;
+        if self.first_line.is_none() || self.container.is_some() {
             return Some(len);
         }
-        while let Some(next_len) = whole_line_len(&input[len..]) {
+        while let Some(next_len) = line_len(&input[len..], flush) {
             if len + next_len > MULTILINE_BYTES_MAX || self.starts_record(&input[len..]) {
                 return Some(len);
             }
@@ -51,34 +44,27 @@ impl LineSplitter {
         (flush != Flush::Nothing || input.len() > MULTILINE_BYTES_MAX).then_some(len)
     }
 
-    /// Returns what to do when `input` has stopped growing. A record waits for half a line that may
-    /// belong to it, because a buffered writer pauses anywhere.
-    pub fn flush_when_idle(&self, input: &[u8]) -> Flush {
-        let Some(at) = memrchr(b'\n', input) else { return Flush::Nothing };
-        let rest = &input[at + 1..];
-        if rest.is_empty() || self.starts_record(rest) { Flush::Lines } else { Flush::Nothing }
+    /// Returns what to do with `input` that has not grown for `idle`, and the idle time at which
+    /// that may change. A record waits for half a line that may belong to it, because a buffered
+    /// writer pauses anywhere.
+    pub fn flush_when_idle(&self, input: &[u8], idle: Duration) -> (Flush, Option<Duration>) {
+        if idle < MULTILINE_IDLE {
+            return (Flush::Nothing, Some(MULTILINE_IDLE));
+        }
+        if self.container.is_some() && idle >= LAST_LINE_IDLE {
+            return (Flush::Parts, None);
+        }
+        let rest = memrchr(b'\n', input).map(|at| &input[at + 1..]);
+        let has_ended = rest.is_some_and(|rest| rest.is_empty() || self.starts_record(rest));
+        let flush = if has_ended { Flush::Lines } else { Flush::Nothing };
+        (flush, self.container.map(|_| LAST_LINE_IDLE))
     }
 
     /// Returns whether the first line of `input` starts a record.
     fn starts_record(&self, input: &[u8]) -> bool {
         let Some(first_line) = &self.first_line else { return true };
         let line = without_newline(&input[..line_len(input, Flush::All).unwrap_or(0)]);
-        match self.container {
-            Some(format) => {
-                format.entry(line).is_some_and(|entry| first_line.is_match(&entry.text))
-            }
-            None => first_line.is_match(line),
-        }
-    }
-
-    /// Returns what a container has written in a record's lines, or `None` for other input.
-    #[inline]
-    pub fn messages<'a>(
-        &self,
-        record: &'a [u8],
-    ) -> Option<Vec<Result<Message<'a>, Malformed<'a>>>> {
-        let continues = |text: &[u8]| self.first_line.as_ref().is_some_and(|it| !it.is_match(text));
-        Some(self.container?.messages(&record[bom_len(record)..], continues))
+        self.container.is_none() && first_line.is_match(line)
     }
 
     /// Returns a record without its byte order mark, its last newline and the CR of each CRLF.

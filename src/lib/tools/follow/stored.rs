@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Follower;
+use super::container::SentLines;
 use super::generation::Generation;
 use super::position::{
     Destination, FILE_PREFIX, FIRST_RUN_KEY, FirstRun, Position, State, decode, encode,
@@ -118,13 +119,14 @@ impl Stored {
         !self.obsolete.is_empty()
     }
 
-    /// Returns for each log how far it was read: the last write that was seen, and the offset.
-    fn progress(&self) -> BTreeMap<&str, (i64, u64)> {
+    /// Returns for each log how far it was read: the last write that was seen, the offset, and the
+    /// lines that were sent after it.
+    fn progress(&self) -> BTreeMap<&str, (i64, u64, SentLines)> {
         let mut progress = BTreeMap::new();
-        for Position { name, stamp, fingerprint, state, .. } in self.positions.values() {
+        for Position { name, stamp, fingerprint, state, sent, .. } in self.positions.values() {
             let furthest = progress.entry(name.as_str()).or_default();
-            if fingerprint.offset > 0 && *state != State::Copy {
-                *furthest = (stamp.modified_ns, fingerprint.offset).max(*furthest);
+            if (fingerprint.offset > 0 || !sent.is_empty()) && *state != State::Copy {
+                *furthest = (stamp.modified_ns, fingerprint.offset, *sent).max(*furthest);
             }
         }
         progress
@@ -191,6 +193,7 @@ impl Follower {
                 && !ids.contains(&unstored.position.id)
             {
                 unstored.position.lines = 0;
+                unstored.position.sent = SentLines::default();
                 unstored.position.fingerprint.rewind();
                 unstored.detached_at = None;
                 catalog.generations.insert(number, unstored);

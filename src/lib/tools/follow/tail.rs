@@ -1,13 +1,9 @@
 //! Decides when the end of a file is a record, although nothing after it says so.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use super::Follower;
-use super::line::Flush;
-use super::split::MULTILINE_IDLE;
-
-/// A last line is taken without its newline once its file has not grown this long.
-pub(super) const LAST_LINE_IDLE: Duration = Duration::from_secs(5);
+use super::line::{Flush, LAST_LINE_IDLE, MULTILINE_IDLE};
 
 /// When to read a generation again although it has not grown.
 #[derive(Clone, Copy)]
@@ -38,7 +34,8 @@ impl Follower {
         let after = |idle| {
             Some(Timer { at: grown_at + idle, is_awaited: !(self.ends && generation.has_grown) })
         };
-        let when_idle = self.splitter.flush_when_idle(unread);
+        let idle = now.saturating_duration_since(grown_at).max(MULTILINE_IDLE);
+        let (when_idle, _) = self.splitter.flush_when_idle(unread, idle);
         if now < grown_at + MULTILINE_IDLE {
             return (if is_superseded { when_idle } else { Flush::Nothing }, after(MULTILINE_IDLE));
         }

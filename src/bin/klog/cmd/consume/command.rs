@@ -27,7 +27,8 @@ pub fn command() -> Subcommand {
              Positions (-o):\nstart    the log start offset\n\
              end      the end of the partition\n\
              stored   the group's committed offset\n\
-             N        offset N\n+N       N offsets after the start\n\
+             N        offset N; 0 means the start, except in a range\n\
+             +N       N offsets after the start\n\
              -N       N offsets before the end\n\
              @TIME    the first offset with a timestamp at or after TIME\n\
              FROM:TO  a range that excludes TO: N:M, :end, @T1:T2, @TIME:+1h\n\n\

@@ -213,7 +213,7 @@ fn exits(args: &ConsumeArgs) -> bool {
 
 /// Combines `-o` and `-e`.
 fn range(args: &ConsumeArgs) -> Result<OffsetRange, Failure> {
-    let range = parse_offsets(&args.offset, now_ms())?;
+    let range = parse_offsets(&args.offset, now_ms())?.with_zero_as_start();
     if args.group.is_none() && range.from == Some(OffsetExpr::Stored) {
         return Err(
             Failure::usage("-o stored requires a consumer group").hint("set one with -g GROUP")

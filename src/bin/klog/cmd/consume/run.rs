@@ -55,7 +55,7 @@ fn consume(
 ) -> anyhow::Result<()> {
     if let Mode::Share(share, _) = mode {
         share::ShareOptions::adapt(&mut options);
-        return share::run(share, runner.as_ref(), &options, ctx);
+        return share::run(share, mode, runner.as_ref(), &mut options, ctx);
     }
 
     let dead_letter = mode.exec().and_then(|exec| exec.dead_letter.as_ref());
@@ -63,6 +63,14 @@ fn consume(
         DeadLetters::check_topic(topic, &options.subscription)?;
     }
     let session = connect(&options, mode, dead_letter.is_some(), ctx)?;
+    let backlog = match &options.backlog {
+        Some(group) => Some(Backlog::fetch(&session, group)?),
+        None => None,
+    };
+    let topics = match &backlog {
+        Some(backlog) if options.topics.is_empty() => backlog.topics(&session)?,
+        Some(_) | None => selection::topics(&session, &mut options, mode)?,
+    };
     if let [topic] = &options.topics[..]
         && let Some(partition) = narrow(&mut options.pipeline, &session, topic)?
     {
@@ -71,14 +79,6 @@ fn consume(
     let dead_letters = match dead_letter.zip(mode.group()) {
         Some((topic, group)) => Some(DeadLetters::open(&session, topic, group)?),
         None => None,
-    };
-    let backlog = match &options.backlog {
-        Some(group) => Some(Backlog::fetch(&session, group)?),
-        None => None,
-    };
-    let topics = match &backlog {
-        Some(backlog) if options.topics.is_empty() => backlog.topics(&session)?,
-        Some(_) | None => selection::topics(&session, &options, mode.group().is_some())?,
     };
     check_names(&options.pipeline, &session, &topics)?;
     if let Mode::Tail(count) = *mode {

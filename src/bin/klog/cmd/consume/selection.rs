@@ -1,6 +1,8 @@
 //! Resolves the flags to the topics and partitions to consume, and to the position to start at.
 
-use klog::client::{OffsetReset, Topics};
+use std::time::Duration;
+
+use klog::client::{ClientError, OffsetReset, Topics};
 use klog::internal::client::try_concurrently;
 use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange};
 use klog::internal::records::time::now_ms;
@@ -8,23 +10,66 @@ use klog::internal::tools::offsets;
 use klog::internal::tools::read::source::Subscription;
 use klog::types::{TopicName, TopicPartition};
 
+use super::mode::Mode;
 use super::options::Options;
 use crate::cmd::topic;
-use crate::error::{Code, Failure};
+use crate::error::{self, Code, Failure};
 use crate::session::Session;
 
-/// Returns the topics to consume. Patterns select from the topics that exist now.
+/// Returns the topics to consume that exist now. A run without an end waits until there is one, and
+/// finds the others later.
 pub fn topics(
     session: &Session,
+    options: &mut Options,
+    mode: &Mode,
+) -> anyhow::Result<Vec<TopicName>> {
+    let follows = options.range.to.is_none() && options.count != Some(0);
+    let timeout = if follows { options.timeout.unwrap_or(Duration::MAX) } else { Duration::ZERO };
+    let is_share = matches!(mode, Mode::Share(..));
+    let in_group = is_share || mode.group().is_some();
+    // A member of a share group gets its topics only once.
+    let needs_all = !follows || is_share;
+    let mut attempts = 0;
+    let topics = session.await_topic(timeout, || {
+        attempts += 1;
+        existing(session, options, needs_all, in_group)
+    })?;
+
+    // As in a partition that is added later, all records are newer than the start.
+    let are_new = attempts > 1 && (!needs_all || topics.len() == 1);
+    let reset = session.client.config().consumer.offset_reset;
+    let start = start_offset(options.range, reset, in_group);
+    if are_new && matches!(start, OffsetExpr::End | OffsetExpr::BeforeEnd(_)) {
+        options.range.from = Some(OffsetExpr::Start);
+    }
+    Ok(topics)
+}
+
+/// Fails if no topic exists, or with `needs_all`, if any named one is missing.
+fn existing(
+    session: &Session,
     options: &Options,
+    needs_all: bool,
     in_group: bool,
 ) -> anyhow::Result<Vec<TopicName>> {
     let patterns = match &options.subscription {
         Subscription::Named(names) => {
-            session.block_on(try_concurrently(
-                names.iter().map(|name| session.client.refresh_topic(name, false)),
-            ))?;
-            return Ok(names.clone());
+            let find = async |name| match session.client.refresh_topic(name, false).await {
+                Err(error @ ClientError::UnknownTopic { .. }) if !needs_all => Ok(Err(error)),
+                result => result.map(|topic| Ok(topic.name)),
+            };
+            let results = session.block_on(try_concurrently(names.iter().map(find)))?;
+            let has_any = results.iter().any(Result::is_ok);
+            let mut found = Vec::new();
+            for result in results {
+                match result {
+                    Err(error) if has_any => {
+                        session.report_awaited(&error::classify(&error.into()))
+                    }
+                    result => found.push(result?),
+                }
+            }
+            return Ok(found);
         }
         Subscription::Patterns(patterns) => patterns,
     };

@@ -185,12 +185,12 @@ pub struct ProduceArgs {
     /// Write records that are past the retention
     ///
     /// The broker deletes them within minutes. By default, the run stops before such a record,
-    /// unless it has created the topic.
+    /// unless it has created the topic. --follow implies this flag.
     #[arg(long, hide_short_help = true)]
     pub allow_expired: bool,
     /// Set retention.ms=-1 if a record is past it
     ///
-    /// This is the default for a topic that the run has created.
+    /// This is the default for a topic that the run has created, except with --follow.
     #[arg(long, hide_short_help = true, conflicts_with = "allow_expired")]
     pub keep_expired: bool,
     /// Keep the input's partitions in a compacted topic

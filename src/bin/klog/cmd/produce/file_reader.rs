@@ -65,6 +65,7 @@ impl<'a> FileReader<'a> {
         deadline: Option<Instant>,
     ) -> anyhow::Result<usize> {
         let mut bytes = chunk.bytes;
+        feeder.sent = chunk.sent;
         if self.encoding.is_none() && self.table.is_none() {
             return feeder.feed(sink, bytes, chunk.flush, headers, deadline);
         }
@@ -73,7 +74,7 @@ impl<'a> FileReader<'a> {
             bytes = complete_lines(bytes);
         }
         let (text, is_valid) = decode(bytes, self.encoding);
-        let flush = if is_valid { chunk.flush } else { Flush::Lines };
+        let flush = if is_valid { chunk.flush } else { Flush::Parts };
         let fed_len = match &mut self.table {
             Some(table) => {
                 let mark_len = if chunk.offset == 0 { bom_len(&text) } else { 0 };

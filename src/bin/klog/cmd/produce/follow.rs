@@ -8,7 +8,7 @@ use klog::client::Header;
 use klog::internal::os::sys::raise_descriptor_limit;
 use klog::internal::tools::follow::{Follower, Stored, pod_of};
 use klog::internal::tools::write::job::replicas_of;
-use klog::internal::tools::{CancellationToken, ToolError};
+use klog::internal::tools::{CancellationToken, Lag, ToolError};
 
 use super::file_reader::FileReader;
 use super::inherit::inherit;
@@ -128,6 +128,7 @@ impl<'s> Shipper<'_, 's> {
             let verb = if stored.is_new() { "starting" } else { "resuming" };
             out.info_once(format!("{verb} with transactional id '{}'", self.id));
         }
+        self.feeder.doubts_format = stored.is_new();
         self.follower.restore(stored);
         self.readers.clear();
         self.commit_at = None;
@@ -235,6 +236,7 @@ impl<'s> Shipper<'_, 's> {
         if let Some(columns) = reader.take_columns() {
             self.follower.set_columns(number, columns);
         }
+        self.follower.set_sent(number, self.feeder.sent);
         match fed_len {
             0 if !self.feeder.is_delayed => self.follower.wait_for_more(number),
             len => self.follower.consume(len),
@@ -260,14 +262,16 @@ impl<'s> Shipper<'_, 's> {
     fn report_lag(&mut self) {
         let unread_bytes = self.follower.unread_bytes();
         let line_bytes = self.feeder.bytes.checked_div(self.feeder.records).unwrap_or(0);
-        STATUS.lag_records.set(unread_bytes.div_ceil(line_bytes.max(1)));
         if unread_bytes == 0 {
             self.behind_since = None;
         } else if self.behind_since.is_none() {
             self.behind_since = Some(Instant::now());
         }
         let behind = self.behind_since.map_or(Duration::ZERO, |since| since.elapsed());
-        STATUS.lag_ms.set(u64::try_from(behind.as_millis()).unwrap_or(u64::MAX));
+        STATUS.set_lag(Some(Lag {
+            records: unread_bytes.div_ceil(line_bytes.max(1)),
+            age_ms: u64::try_from(behind.as_millis()).ok(),
+        }));
     }
 }
 

@@ -36,14 +36,14 @@ use klog::internal::records::input::Framing;
 use klog::internal::tools::write::target::{
     SchemaFingerprints, SplitKeys, Subjects, TargetRules, create_deleted_topics,
 };
-use klog::internal::tools::{Reporter as _, Side};
+use klog::internal::tools::{Lag, Reporter as _, Side};
 use serde::Serialize;
 use serde_json::Value;
 
 use crate::context::Context;
 use crate::error::{self, FAILED, Failure, SilentExit};
-use crate::output::Output;
 use crate::output::report::{count_of, format_size};
+use crate::output::{Output, STATUS};
 use crate::process::signals;
 use crate::session::{self, CommandProperties, Session, SessionConfig, registry};
 use command::ProduceArgs;
@@ -117,6 +117,8 @@ fn produce(options: &Options, ctx: &Context) -> anyhow::Result<()> {
     let result = if options.follows() {
         follow::ship(&session, options, &mut sink, &tracker, &shutdown, &mut stats.bytes)
     } else {
+        // The length of the input is unknown, so only the job's pending records count.
+        STATUS.set_lag(Some(Lag { records: 0, age_ms: Some(0) }));
         spawn_monitors(&sink.delivery);
         if let Some(notice) = options.traffic.notice() {
             out.info(notice);

@@ -1,5 +1,6 @@
 //! Passes lines, groups of lines, or the rows of a followed table to the [`Sink`].
 
+use std::borrow::Cow;
 use std::io;
 use std::time::Instant;
 
@@ -8,7 +9,7 @@ use klog::internal::records::input::{InputError, ParseStep, RecordParser};
 use klog::internal::records::record::InputRecord;
 use klog::internal::tools::CancellationToken;
 use klog::internal::tools::follow::{
-    Flush, LINE_BYTES_MAX, LineSplitter, MULTILINE_IDLE, Malformed, Message,
+    ContainerFormat, Flush, LINE_BYTES_MAX, LineSplitter, Malformed, Message, SentLines,
 };
 use memchr::memchr_iter;
 
@@ -36,6 +37,10 @@ pub struct TextFeeder<'a> {
     pub bytes: u64,
     /// Whether a signal or `--rate` has stopped the latest feed.
     pub is_delayed: bool,
+    /// The lines of the next text that were already sent.
+    pub sent: SentLines,
+    /// Whether a shipper has never read a line in its container format, which may then be wrong.
+    pub doubts_format: bool,
 }
 
 impl<'a> TextFeeder<'a> {
@@ -58,6 +63,8 @@ impl<'a> TextFeeder<'a> {
             records,
             bytes: 0,
             is_delayed: false,
+            sent: SentLines::default(),
+            doubts_format: false,
         }
     }
 
@@ -78,17 +85,17 @@ impl<'a> TextFeeder<'a> {
         headers: &[Header<'_>],
         deadline: Option<Instant>,
     ) -> anyhow::Result<usize> {
-        let mut fed_len = 0;
         self.is_delayed = false;
+        if let Some(format) = self.splitter.container {
+            return self.feed_streams(sink, (format, input), flush, headers, deadline);
+        }
+        let mut fed_len = 0;
         while let Some(len) = self.splitter.record_len(&input[fed_len..], flush) {
             if self.delays(sink, deadline)? {
                 break;
             }
             let lines = &input[fed_len..fed_len + len];
-            match self.splitter.messages(lines) {
-                Some(messages) => self.push_messages(sink, messages, lines, headers)?,
-                None => self.push(sink, &self.splitter.text(lines), headers)?,
-            }
+            self.push(sink, &self.splitter.text(lines), headers)?;
             let has_several = self.splitter.joins_lines();
             self.line += if has_several { memchr_iter(b'\n', lines).count() as u64 } else { 1 };
             fed_len += len;
@@ -114,7 +121,7 @@ impl<'a> TextFeeder<'a> {
             let rest = &input[fed_len..];
             self.line = table.line(rest).unwrap_or(self.line);
             // A file that has paused gives no more evidence about its header.
-            let at_end = flush == Flush::All || (flush == Flush::Lines && !table.has_header());
+            let at_end = flush == Flush::All || (flush >= Flush::Lines && !table.has_header());
             fed_len += match table.step(rest, at_end) {
                 Ok(ParseStep::Record(parsed, consumed)) => {
                     sink.push(&parsed, headers, &rest[..consumed], self.count_record())?;
@@ -171,29 +178,63 @@ impl<'a> TextFeeder<'a> {
         }
     }
 
-    /// Sends what a container has written in `lines`.
-    fn push_messages(
+    /// Like [`TextFeeder::feed`], for a container's log. The result ends before the first record
+    /// that is left, and [`TextFeeder::sent`] has the lines that were sent after that.
+    fn feed_streams(
         &mut self,
         sink: &mut Sink<'_>,
-        messages: Vec<Result<Message<'_>, Malformed<'_>>>,
-        lines: &[u8],
+        (format, input): (ContainerFormat, &[u8]),
+        flush: Flush,
         headers: &[Header<'_>],
-    ) -> anyhow::Result<()> {
-        for message in messages {
-            match message {
-                Ok(Message { timestamp, stream, text }) => {
-                    let record = InputRecord {
-                        timestamp: Some(timestamp),
-                        value: Some(text),
-                        headers: vec![(STREAM_HEADER.into(), Some(stream.as_bytes().into()))],
-                        ..InputRecord::default()
-                    };
-                    sink.push(&record, headers, lines, self.count_record())?;
+        deadline: Option<Instant>,
+    ) -> anyhow::Result<usize> {
+        let first = self.line;
+        let first_line = self.splitter.first_line.as_ref();
+        let (records, read_len) = format.join(input, flush, (first, self.sent), first_line);
+        let mut fed_len = read_len;
+        for record in records {
+            if !record.is_complete || self.is_delayed || self.delays(sink, deadline)? {
+                fed_len = fed_len.min(record.start);
+                continue;
+            }
+            self.line = record.line;
+            self.sent.add(&record);
+            match record.message {
+                Ok(message) => self.push_message(sink, message, headers)?,
+                Err(Malformed { line, reason, is_other_format }) => {
+                    let number = self.count_record();
+                    // Damage stays in the file, so it would stop a shipper at every start.
+                    if sink.options().follows() && !(is_other_format && self.doubts_format) {
+                        self.tracker.skip_input(number, line, reason);
+                    } else {
+                        self.tracker.reject_input(number, line, reason);
+                    }
                 }
-                Err(Malformed { line, reason }) => self.reject(line, reason),
             }
         }
-        Ok(())
+        self.line = first + memchr_iter(b'\n', &input[..fed_len]).count() as u64;
+        // A last line without its newline keeps its number if it grows, and must then be read.
+        if fed_len == input.len() && !input.ends_with(b"\n") {
+            self.sent = SentLines::default();
+        }
+        self.publish(fed_len, Vec::new());
+        Ok(fed_len)
+    }
+
+    fn push_message(
+        &mut self,
+        sink: &mut Sink<'_>,
+        Message { timestamp, stream, text }: Message<'_>,
+        headers: &[Header<'_>],
+    ) -> anyhow::Result<()> {
+        self.doubts_format = false;
+        let record = InputRecord {
+            timestamp: Some(timestamp),
+            value: Some(Cow::Borrowed(&text)),
+            headers: vec![(STREAM_HEADER.into(), Some(stream.as_bytes().into()))],
+            ..InputRecord::default()
+        };
+        sink.push(&record, headers, &text, self.count_record())
     }
 
     /// Sends the record in `text`, or each of its JSON documents.
@@ -239,7 +280,9 @@ impl<'a> TextFeeder<'a> {
         source: &mut InputFile<'_>,
     ) -> anyhow::Result<io::Result<FillResult>> {
         self.start_at(1);
-        let mut idle_at = Instant::now();
+        let mut grown_at = Instant::now();
+        // When to feed the rest again although it has not grown.
+        let mut idle_at = None;
         loop {
             sink.wait_for_reader(self.shutdown);
             let held_len = source.bytes().len();
@@ -247,21 +290,21 @@ impl<'a> TextFeeder<'a> {
                 let reason = format!("line {} is longer than {} MiB", self.line, held_len >> 20);
                 return Ok(Err(io::Error::other(reason)));
             }
-            let when_idle = self.splitter.flush_when_idle(source.bytes());
-            let can_flush = self.splitter.record_len(source.bytes(), when_idle).is_some();
-            let idle_ms = can_flush.then(|| millis_until(idle_at));
+            let idle_ms = idle_at.filter(|_| held_len > 0).map(millis_until);
             let wait_ms = idle_ms.into_iter().chain(sink.delivery.check_after_ms()).min();
             let filled = source.fill(LINE_BYTES_MAX, wait_ms, || sink.delivery.send_now());
             sink.delivery.check()?;
 
             if source.bytes().len() > held_len {
-                idle_at = Instant::now() + MULTILINE_IDLE;
+                grown_at = Instant::now();
             }
+            let (when_idle, next) =
+                self.splitter.flush_when_idle(source.bytes(), grown_at.elapsed());
+            idle_at = next.map(|idle| grown_at + idle);
             let flush = match filled {
                 Ok(FillResult::End) => Flush::All,
-                Ok(FillResult::More) if Instant::now() < idle_at => Flush::Nothing,
-                Ok(FillResult::More) => self.splitter.flush_when_idle(source.bytes()),
-                Ok(FillResult::Interrupted) | Err(_) => Flush::Lines,
+                Ok(FillResult::More) => when_idle,
+                Ok(FillResult::Interrupted) | Err(_) => Flush::Parts,
             };
             let fed_len = self.feed(sink, source.bytes(), flush, &[], None)?;
             source.consume(fed_len);

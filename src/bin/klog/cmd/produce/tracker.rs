@@ -307,25 +307,19 @@ impl DeliveryTracker {
 
     /// Reports input that is not a valid record, and saves it unchanged.
     pub fn reject_input(&self, number: u64, input: &[u8], reason: &str) {
-        let state = &mut *self.state();
-        let file = state.origins.file(number);
-        let line = state.origins.line(number).unwrap_or(number);
-        state.line.clear();
-        jsonl::write_unparsed(
-            &mut state.line,
-            input.strip_suffix(b"\n").unwrap_or(input),
-            file,
-            line,
-            reason,
-        );
-        state.save_line();
-        state.report_rejection(
-            self.out,
-            Failure::failed(
-                Code::BadInput,
-                format!("{}: {reason}", state.origins.describe(number)),
-            ),
-        );
+        let mut state = self.state();
+        let failure = state.save_input(number, input, reason);
+        state.report_rejection(self.out, failure);
+    }
+
+    /// Like [`DeliveryTracker::reject_input`], but the transaction survives it without `--failed`.
+    pub fn skip_input(&self, number: u64, input: &[u8], reason: &str) {
+        let mut state = self.state();
+        let failure = state.save_input(number, input, reason);
+        match &mut state.transaction {
+            Some(pending) => pending.skip(failure),
+            None => state.report_rejection(self.out, failure),
+        }
     }
 
     /// Returns the number of committed transactions.
@@ -438,6 +432,17 @@ impl State {
         self.save_line();
     }
 
+    /// Saves input that is no record, and returns its error.
+    fn save_input(&mut self, number: u64, input: &[u8], reason: &str) -> Failure {
+        let file = self.origins.file(number);
+        let line = self.origins.line(number).unwrap_or(number);
+        let input = input.strip_suffix(b"\n").unwrap_or(input);
+        self.line.clear();
+        jsonl::write_unparsed(&mut self.line, input, file, line, reason);
+        self.save_line();
+        Failure::failed(Code::BadInput, format!("{}: {reason}", self.origins.describe(number)))
+    }
+
     fn flush_file(&mut self) {
         if let Some(file) = &mut self.file {
             file.flush();
@@ -457,11 +462,7 @@ impl State {
         if let Some(pending) = &mut self.transaction
             && self.file.is_some()
         {
-            pending.skipped_count += 1;
-            if pending.skipped_count <= SHOWN_ERRORS_MAX {
-                pending.skipped.push(failure);
-            }
-            return;
+            return pending.skip(failure);
         }
         if self.follows && failure.hint.is_none() {
             failure = failure.hint(SKIP_HINT);
@@ -496,6 +497,15 @@ impl State {
                 );
             }
             _ => {}
+        }
+    }
+}
+
+impl PendingTransaction {
+    fn skip(&mut self, failure: Failure) {
+        self.skipped_count += 1;
+        if self.skipped_count <= SHOWN_ERRORS_MAX {
+            self.skipped.push(failure);
         }
     }
 }

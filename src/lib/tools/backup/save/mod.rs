@@ -271,6 +271,7 @@ impl Saver<'_, '_> {
             losses: std::mem::take(&mut self.losses),
         };
         self.backup.unreported.extend(run.losses.iter().cloned());
+        let losses_count = run.losses.len() as u64;
         let is_empty =
             run.changes == State::default() && run.files.is_empty() && run.losses.is_empty();
         let has_file = !is_empty || (is_complete && manifest.has_incomplete_run);
@@ -285,6 +286,7 @@ impl Saver<'_, '_> {
         self.committed.clone_from(&self.state);
         if let Some(status) = self.backup.reporter.status() {
             status.on_commit();
+            status.losses.add(losses_count);
         }
         Ok(())
     }

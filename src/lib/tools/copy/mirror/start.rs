@@ -197,6 +197,7 @@ impl<'a> Mirror<'a> {
                 saved.get(tp).filter(|(_, offset_map)| *offset_map != OffsetMap::default())
             {
                 if let Some(gap) = gap_error(tp, *at..start) {
+                    self.reporter.count_gap();
                     self.report_loss(Skipped::Topic(tp.topic.clone()), gap.hint(GAP_HINT));
                 }
                 if end < *at && !self.options.follows {

@@ -352,6 +352,7 @@ impl<'a> Source<'a> {
             if is_loose_start {
                 self.reporter.warn(&error.message);
             } else {
+                self.count_gap();
                 self.pending.push_back(SourceEvent::Gap { tp: tp.clone(), error });
             }
         }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::Source;
 use crate::client::{ClientError, Fetched};
+use crate::tools::status::Reading;
 use crate::tools::{Side, Status};
 use crate::types::{Offset, TopicPartition};
 
@@ -35,7 +36,9 @@ impl<'a> Source<'a> {
         self.monitor.is_published = true;
         self.monitor.has_queue = has_queue;
         if let Some(status) = self.status() {
-            status.reading().client = Some(self.consumer.client().clone());
+            let mut reading = status.reading();
+            reading.client = Some(self.consumer.client().clone());
+            reading.is_complete = false;
         }
     }
 
@@ -64,6 +67,9 @@ impl<'a> Source<'a> {
         status.bytes_in.add(fetched.bytes_len() as u64);
         // The caller may block on these records before the first check.
         status.reading().positions.entry(fetched.tp().clone()).or_insert(fetched.from_offset());
+        if !status.reading().is_complete {
+            self.publish_positions(true);
+        }
     }
 
     pub(super) fn monitor(&mut self) {
@@ -72,9 +78,15 @@ impl<'a> Source<'a> {
             return;
         }
         self.monitor.next_check = Some(now + CHECK_INTERVAL);
-        self.publish_positions();
+        self.publish_positions(self.monitor.has_queue);
         if !self.has_end() {
             self.report_outage(now);
+        }
+    }
+
+    pub(super) fn count_gap(&self) {
+        if self.monitor.is_published {
+            self.reporter.count_gap();
         }
     }
 
@@ -82,16 +94,19 @@ impl<'a> Source<'a> {
         if self.monitor.is_published { self.reporter.status() } else { None }
     }
 
-    fn publish_positions(&self) {
+    /// If records are `queued`, the consumer is past them, so known positions stay.
+    fn publish_positions(&self, queued: bool) {
         let Some(status) = self.status() else { return };
-        let positions = &mut status.reading().positions;
+        let Reading { positions, is_complete, .. } = &mut *status.reading();
         positions.retain(|tp, _| self.open.contains(tp) || self.finished.contains(tp));
         for tp in self.open.iter().chain(&self.finished) {
-            let is_queued = self.monitor.has_queue && positions.contains_key(tp);
+            let is_queued = queued && positions.contains_key(tp);
             if !is_queued && let Some(position) = self.position(tp) {
                 positions.insert(tp.clone(), position);
             }
         }
+        *is_complete =
+            !self.group.is_awaiting && self.open.iter().all(|tp| positions.contains_key(tp));
     }
 
     fn report_outage(&mut self, now: Instant) {

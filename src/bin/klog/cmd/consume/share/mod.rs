@@ -12,8 +12,10 @@ mod start;
 
 use klog::client::ShareConsumer;
 use klog::internal::records::jq::interrupt_long_evaluations;
+use klog::internal::tools::Reporter as _;
 
 use super::exec::runner::Runner;
+use super::mode::Mode;
 use super::options::{AUTO_COMMIT, Options};
 use super::printer::Printer;
 use super::selection;
@@ -30,8 +32,9 @@ pub use reset::move_back;
 /// Consumes until `-e`, `-c`, `--timeout`, a signal or an error ends the run.
 pub fn run(
     share: &ShareOptions,
+    mode: &Mode,
     runner: Option<&Runner<'_>>,
-    options: &Options,
+    options: &mut Options,
     ctx: &Context,
 ) -> anyhow::Result<()> {
     let out = ctx.out;
@@ -54,7 +57,8 @@ pub fn run(
         .into());
     }
 
-    let topics = selection::topics(&session, options, true)?;
+    let topics = selection::topics(&session, options, mode)?;
+    let options = &*options;
     check_names(&options.pipeline, &session, &topics)?;
     let gaps = session.block_on(start::gaps(
         &session.client,
@@ -74,6 +78,7 @@ pub fn run(
     }
 
     for gap in &gaps {
+        out.count_gap();
         out.error(&gap.into());
     }
     let entries = session.block_on(config::fetch_entries(&session.client.admin(), &share.group))?;

@@ -8,7 +8,7 @@ mod preview;
 mod target;
 mod transform;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use klog::client::{ClientError, ErrorCode};
@@ -110,8 +110,11 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let subjects = find_subjects(&args, encodes, target_ctx.as_ref().unwrap_or(ctx))?;
 
     let clusters = Clusters::connect(&args, ctx, target_ctx.as_ref())?;
-    let source = clusters.source.block_on(clusters.source.client.refresh_topic(&from, false));
-    let source = source.map_err(|error| clusters.source_error(error.into()))?;
+    let timeout = if args.follow && !out.dry_run { Duration::MAX } else { Duration::ZERO };
+    let find =
+        || Ok(clusters.source.block_on(clusters.source.client.refresh_topic(&from, false))?);
+    let source = clusters.source.await_topic(timeout, find);
+    let source = source.map_err(|error| clusters.source_error(error))?;
     pipeline::narrow(&mut filter.pipeline, &clusters.source, from.as_str())?;
     let params = CopyParams {
         from: &from,

@@ -90,7 +90,8 @@ impl Filter {
         }
         args.pipeline.find_registry(&mut pipeline, ctx)?;
         Ok(Filter {
-            range,
+            // The stored hashes are those of the range as it was given.
+            range: range.with_zero_as_start(),
             has_relative_time: parse_offsets(&args.offset, now_ms() - 1000).ok() != Some(range),
             hash: hash::current(args, range, map_flags),
             released_hash: hash::released(args, range, map_flags),
