@@ -389,8 +389,8 @@ fn failure_in_any_stage_of_a_pipeline_fails_the_record() {
         ("grep -v 2 | cat", Some(1), "1\n", "exit status: 1"),
         ("cat | grep -v 2 | cat", Some(1), "1\n", "exit status: 1"),
         ("no-such-program | cat", Some(1), "", "cannot be run"),
-        ("yes | head -1 > /dev/null", Some(1), "", "exit status: 141"),
-        ("set +o pipefail; grep -v 2 | cat", Some(0), "1\n3\n", ""),
+        ("yes | head -1", Some(0), "y\ny\ny\n", ""),
+        ("{ grep -v 2 | cat; }", Some(0), "1\n3\n", ""),
     ];
     for flags in [&["--retries", "0", "-g"][..], &["--retry-delay", "0s", "--share"]] {
         for (index, (command, code, stdout, stderr)) in cases.into_iter().enumerate() {

@@ -51,8 +51,9 @@ pub fn command() -> Subcommand {
              klog would print it; -D '' omits the newline. The variables KLOG_RECORD_TOPIC, _PARTITION, \
              _OFFSET, _TIMESTAMP, _DELIVERY_COUNT, _KEY and _HEADER_<NAME> hold the metadata. \
              With --batch, they are KLOG_RECORD_TOPIC, _PARTITION, _FIRST_OFFSET, _LAST_OFFSET, \
-             _COUNT and _DELIVERY_COUNT. Exit status 126 or 127 ends the run. Commands have no \
-             terminal, so they start no pager and cannot prompt. One that runs for 30s is \
+             _COUNT and _DELIVERY_COUNT. If COMMAND ends in a pipeline, a failed stage fails the \
+             record, unless it died of SIGPIPE. Exit status 126 or 127 ends the run. Commands have \
+             no terminal, so they start no pager and cannot prompt. One that runs for 30s is \
              reported.\n\n\
              With -g, each record is processed at least once, and each partition in order; -j \
              runs partitions side by side. After the last retry, klog exits with 1 and leaves the \

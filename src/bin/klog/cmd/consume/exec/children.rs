@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 
 use super::invocation::{self, Invocation};
 use super::process_tree::{ProcessTree, StoppedTrees, mark_variable};
-use super::shell::{self, Shell, Streams};
+use super::shell::{self, Streams};
 use crate::process::signals;
 
 /// The script of the guard. It reads lines of `SLOT [-GROUP]`, and kills the last process group of
@@ -98,7 +98,7 @@ impl Children {
     /// Starts a command. Its input must be written afterwards, when the guard knows of it.
     pub fn spawn_command(
         &self,
-        (shell, script): (Shell, &str),
+        script: &str,
         invocation: &Invocation,
         streams: Streams<'_>,
     ) -> io::Result<(ProcessTree, oneshot::Receiver<ExitStatus>)> {
@@ -112,7 +112,7 @@ impl Children {
         if state.guard.is_none() {
             state.start_guard()?;
         }
-        let tree = ProcessTree { leader: shell::spawn(shell, script, &variables, streams)?, mark };
+        let tree = ProcessTree { leader: shell::spawn(script, &variables, streams)?, mark };
         let (sender, exit) = oneshot::channel();
         state.unreaped.insert(tree.leader, Some(sender));
         let slot = state.slots.iter().position(Option::is_none).unwrap_or(state.slots.len());
@@ -127,7 +127,7 @@ impl Children {
     pub fn spawn_detached(&self, script: &str, streams: Streams<'_>) -> io::Result<()> {
         let variables: Vec<&CStr> = self.environment.iter().map(CString::as_c_str).collect();
         let mut state = self.state();
-        let pid = shell::spawn(Shell::PLAIN, script, &variables, streams)?;
+        let pid = shell::spawn(script, &variables, streams)?;
         state.unreaped.insert(pid, None);
         Ok(())
     }
@@ -261,7 +261,7 @@ impl State {
         let (reader, input) = io::pipe()?;
         let null = File::options().write(true).open("/dev/null")?;
         let streams = [reader.as_fd(), null.as_fd(), null.as_fd()].map(Some);
-        let pid = shell::spawn(Shell::PLAIN, GUARD, &[], streams)?;
+        let pid = shell::spawn(GUARD, &[], streams)?;
         self.unreaped.insert(pid, None);
         self.guard = Some(Guard { pid, input });
         for (slot, tree) in self.slots.clone().into_iter().enumerate() {

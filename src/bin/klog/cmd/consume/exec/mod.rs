@@ -19,4 +19,5 @@ pub mod processor;
 mod queue;
 mod relay;
 pub mod runner;
+mod script;
 mod shell;

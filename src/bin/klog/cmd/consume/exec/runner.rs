@@ -5,14 +5,13 @@ use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd;
 use std::pin::pin;
 use std::process::ExitStatus;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use jiff::SignedDuration;
-use nix::libc::SIGPIPE;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::unix::pipe::Sender;
 use tokio::sync::{oneshot, watch};
@@ -23,7 +22,8 @@ use super::invocation::Invocation;
 use super::options::ExecOptions;
 use super::process_tree::ProcessTree;
 use super::relay::{Relay, Stream};
-use super::shell::{NO_SHELL, Shell};
+use super::script;
+use super::shell::NO_SHELL;
 use crate::error::{Code, Failure};
 use crate::output::{Output, STATUS};
 
@@ -37,7 +37,7 @@ const SLOW_AFTER_MIN: Duration = Duration::from_secs(1);
 pub struct Runner<'a> {
     pub options: &'a ExecOptions,
     pub children: Arc<Children>,
-    shell: Shell,
+    script: String,
     /// A command never gets a terminal, on which it would start a pager and wait for a key.
     relays_stdout: bool,
     stderr: StderrRoute,
@@ -86,7 +86,7 @@ struct Monitor {
 impl<'a> Runner<'a> {
     /// Fails if the command is invalid. Call it before any other thread starts.
     pub fn start(options: &'a ExecOptions, out: Output) -> anyhow::Result<Runner<'a>> {
-        let shell = Shell::for_command(&options.command)?;
+        let script = script::for_command(&options.command)?;
         let relays_stdout = io::stdout().is_terminal();
         let stderr = match (options.dead_letter.is_some(), io::stderr().is_terminal()) {
             (false, false) => StderrRoute::Inherited,
@@ -94,7 +94,7 @@ impl<'a> Runner<'a> {
             (true, _) | (false, true) => StderrRoute::Relayed,
         };
         let children = Children::start().context("cannot prepare to run commands")?;
-        Ok(Runner { options, children, shell, relays_stdout, stderr, out })
+        Ok(Runner { options, children, script, relays_stdout, stderr, out })
     }
 
     /// Starts a command. `records` names its records in messages.
@@ -117,18 +117,13 @@ impl<'a> Runner<'a> {
             stdout.as_ref().map(AsFd::as_fd),
             stderr.as_ref().map(AsFd::as_fd),
         ];
-        let (tree, exit) = self.children.spawn_command(
-            (self.shell, &self.options.command),
-            invocation,
-            streams,
-        )?;
+        let (tree, exit) = self.children.spawn_command(&self.script, invocation, streams)?;
 
         let children = Arc::clone(&self.children);
         let monitor =
             Monitor { children, tree, records, limit: self.options.timeout, out: self.out };
         let input = invocation.input.clone();
         STATUS.bytes_out.add(input.len() as u64);
-        let has_pipeline = self.shell != Shell::PLAIN;
         let outcome = async move {
             let (exit_sender, exited) = watch::channel(());
             let relay = |relay| run_relay(relay, exited.clone(), &monitor.children);
@@ -145,11 +140,7 @@ impl<'a> Runner<'a> {
             let (ending, stdout, stderr) =
                 tokio::join!(ending, relay(stdout_relay), relay(stderr_relay));
             stdout?;
-            let ending = ending?;
-            if has_pipeline {
-                monitor.explain_broken_pipe(ending);
-            }
-            Ok(Outcome { ending, stderr: stderr? })
+            Ok(Outcome { ending: ending?, stderr: stderr? })
         };
         Ok(Running { tree, outcome: outcome.boxed() })
     }
@@ -186,17 +177,6 @@ impl Monitor {
                 self.report(report_at);
                 report_at = report_at.saturating_mul(2);
             }
-        }
-    }
-
-    /// A stage that dies of SIGPIPE prints nothing, so the user would see only the status.
-    fn explain_broken_pipe(&self, ending: Ending) {
-        static EXPLAINED: Once = Once::new();
-        if matches!(ending, Ending::Exited(status) if status.code() == Some(128 + SIGPIPE)) {
-            let message = "a stage of the command died of SIGPIPE, which counts as a failure; make \
-                 the next stage read all its input, as 'sed -n 1p' does in place of 'head -1'";
-            let out = self.out;
-            spawn_blocking(move || EXPLAINED.call_once(|| out.warn(message)));
         }
     }
 
