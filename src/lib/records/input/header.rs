@@ -72,15 +72,19 @@ impl Header {
         let mut samples = samples_at(start);
         let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
         // NumPy writes its header as a comment.
-        if comments.count > 0 && !schema.allows_ambiguous && sample.starts_with_data() {
+        if comments.count > 0 && !schema.allows_ambiguous {
             let with_last =
                 Sample::read(&input[start - comments.last_len..], at_end, sample.delimiter);
-            if with_last.rows.first().map(ByteRecord::len)
-                == sample.rows.first().map(ByteRecord::len)
+            if let Some((comment, first)) = with_last.rows.first().zip(sample.rows.first())
+                && comment.len() == first.len()
             {
-                start -= comments.last_len;
-                comments_count -= 1;
-                samples = vec![with_last];
+                if sample.starts_with_data() {
+                    start -= comments.last_len;
+                    comments_count -= 1;
+                    samples = vec![with_last];
+                } else {
+                    sample.check_comment(comment)?;
+                }
             }
         }
         let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
@@ -377,6 +381,25 @@ impl Sample {
             ));
         }
         Ok(())
+    }
+
+    /// Fails if the comment above the first row, which is as wide, may be the header. Only typed
+    /// cells below that row would show that it is no data.
+    fn check_comment(&self, comment: &ByteRecord) -> Result<(), String> {
+        let cells = || comment.iter().skip(1);
+        // Prose has a space after its commas, and several words between them.
+        let is_prose = cells().all(|cell| cell.starts_with(b" "))
+            && comment
+                .iter()
+                .any(|cell| cell.strip_prefix(b"#").unwrap_or(cell).trim_ascii().contains(&b' '));
+        if comment.len() < 2 || is_prose || self.rows.iter().skip(1).flatten().any(has_type) {
+            return Ok(());
+        }
+        let shown = excerpt(&Vec::from_iter(comment).join(&self.delimiter));
+        Err(format!(
+            "the comment '{shown}' looks like the header; if it is, remove its '#', and if not, \
+             add --allow-ambiguous"
+        ))
     }
 
     /// Returns whether the row at `index` names its columns by years, as statistics do.

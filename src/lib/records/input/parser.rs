@@ -586,7 +586,13 @@ mod tests {
         }
         check(&csv, "# made by numpy\n# x,y\n1,2\n", &[r##"{"# x":"1","y":"2"}"##]);
         check(&csv, "#,name\n1,ann\n", &[r##"{"#":"1","name":"ann"}"##]);
+        for comment in ["# note", "# by Ann, in May", "# a,b,c"] {
+            let input = format!("{comment}\nname,city\nann,rome\n");
+            check(&csv, &input, &[r#"{"name":"ann","city":"rome"}"#]);
+        }
         for (input, flag) in [
+            ("# name,city\nann,rome\nbob,oslo\n", "--allow-ambiguous"),
+            ("# name, city\nann, rome\nbob, oslo\n", "--allow-ambiguous"),
             ("ann,1990,1995\nbob,1985,2019\n", "--columns"),
             ("Source,Survey\r\n\r\nage,10,20\r\nann,1,2\r\n", "--skip-lines 2"),
         ] {

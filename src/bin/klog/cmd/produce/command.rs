@@ -139,8 +139,8 @@ pub struct ProduceArgs {
     /// under TOPIC-value. Without a registry, or with bare:FILE, records get no schema id.
     /// Append #MESSAGE for a Protobuf message other than the first. SCHEMA can also be int16,
     /// int32, int64, float, double, uuid or a pack string such as '>q'. By default, a value without
-    /// a schema id is encoded with the subject TOPIC-value, if the registry has it. 'raw' sends
-    /// values as they are.
+    /// a schema id is encoded with the subject TOPIC-value, if the registry has it and the topic is
+    /// empty or its last records have ids. -J keeps its bytes. 'raw' sends values as they are.
     #[arg(long, value_name = "SCHEMA")]
     pub value_schema: Option<String>,
     /// Encode keys, like --value-schema
@@ -208,8 +208,8 @@ pub struct ProduceArgs {
     pub allow_loss: bool,
     /// Accept CSV or TSV that may be misread
     ///
-    /// That is a header that looks like a row of data, and a quoted TSV cell with a line break and
-    /// a tab, which may be several rows.
+    /// That is a header that looks like a row of data, a comment that looks like the header, and a
+    /// quoted TSV cell with a line break and a tab, which may be several rows.
     #[arg(long, hide_short_help = true)]
     pub allow_ambiguous: bool,
     /// Send at most N records per second
@@ -370,14 +370,16 @@ pub fn command() -> Subcommand {
 
 /// Parses `NAME=VALUE`. `NAME` alone has a null value, and `NAME=` an empty one.
 fn parse_header(text: &str) -> Result<HeaderArg, Failure> {
-    if let (Some((name, value)), false) = (text.split_once(':'), text.contains('=')) {
+    let (name, value) =
+        text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
+    // A name such as `dc:title` is valid. In HTTP's form, a `=` is part of the value, as in Base64.
+    let is_http = name.contains(':') && (name.contains(' ') || matches!(value, None | Some("=")));
+    if is_http && let Some((name, value)) = text.split_once(':') {
         return Err(Failure::usage(format!(
             "invalid -H '{text}': '=' separates the name from the value"
         ))
         .hint(format!("write -H '{name}={}'", value.trim_start())));
     }
-    let (name, value) =
-        text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
     Ok((name.into(), value.map(Vec::from)))
 }
 
@@ -420,6 +422,16 @@ mod tests {
         assert_eq!(parse_header("a=b=c").unwrap(), (bytes("a"), Some(bytes("b=c"))));
         assert_eq!(parse_header("a=").unwrap(), (bytes("a"), Some(bytes(""))));
         assert_eq!(parse_header("a").unwrap(), (bytes("a"), None));
+    }
+
+    #[test]
+    fn header_in_the_form_of_http_is_rejected() {
+        for text in ["a:b", "Authorization: Basic YQ==", "a:Basic YWI=", "a:YQ==", "a: b; c=d"] {
+            assert!(parse_header(text).is_err(), "{text}");
+        }
+        for text in ["Authorization=Basic YQ==", "dc:title=a b", "dc:title=", "a b=c: d"] {
+            assert!(parse_header(text).is_ok(), "{text}");
+        }
     }
 
     #[test]
