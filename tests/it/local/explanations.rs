@@ -92,4 +92,8 @@ fn idle_topics_have_no_recent_record_and_no_group() {
     assert_eq!(names("--sort records"), "read\nfresh\nold\nempty\n");
     let listed = sandbox.run("topic list read --json").assert_success().json();
     assert_eq!(listed["topics"][0]["last_write_ms"], 1000);
+
+    sandbox.run("topic create _schemas app-counts-changelog").assert_success();
+    assert_eq!(names("--idle 30d"), "empty\nold\n");
+    assert_eq!(names("--idle 30d app-counts-changelog"), "app-counts-changelog\n");
 }

@@ -19,7 +19,7 @@ fn topics(node: &Node) -> Vec<String> {
 }
 
 #[test]
-fn mirror_spares_the_state_of_other_tools_except_schemas() {
+fn mirror_leaves_out_the_bookkeeping_of_brokers_and_klog() {
     let from = Node::start();
     let to = Node::start();
     ok_words(&from, "topic create t _schemas __remote_log_metadata -p 1", "");
@@ -32,6 +32,22 @@ fn mirror_spares_the_state_of_other_tools_except_schemas() {
 
     mirror(&from, &to, &["-t", "progress"]).assert_success();
     run_words(&to, "topic describe progress", "").assert_success();
+}
+
+#[test]
+fn mirror_copies_the_state_of_applications() {
+    let from = Node::start();
+    let to = Node::start();
+    let state = ["app-counts-changelog", "app-x-repartition", "connect-offsets", "heartbeats"];
+    ok_words(&from, &format!("topic create {}", state.join(" ")), "");
+    mirror(&from, &to, &[]).assert_success();
+    assert_eq!(topics(&to), state);
+
+    let mirror_maker = "eu.checkpoints.internal eu.heartbeats mm2-offsets.eu.internal";
+    ok_words(&from, &format!("topic create {mirror_maker} eu.orders pumps.heartbeats"), "");
+    let other = Node::start();
+    mirror(&from, &other, &[]).assert_success();
+    assert_eq!(topics(&other), [&state[..3], &["eu.orders", "pumps.heartbeats"]].concat());
 }
 
 #[test]

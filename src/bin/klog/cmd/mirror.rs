@@ -38,8 +38,8 @@ struct MirrorArgs {
     to: String,
     /// Mirror only this topic (repeatable)
     ///
-    /// Defaults to all topics. Like a pattern, that leaves out those in which brokers and other tools
-    /// keep their state, except _schemas. An exact name includes one.
+    /// Defaults to all topics. Like a pattern, that leaves out the bookkeeping of brokers, klog and
+    /// MirrorMaker. An exact name includes one.
     #[arg(short, long)]
     topic: Vec<String>,
     /// Treat topic names as regular expressions
@@ -232,7 +232,7 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
         Ok((source, target, topics))
     })?;
     let names = args.topic.iter().map(String::as_str);
-    let spared = RefCell::new(SparedTopics::except(names.chain(["_schemas"])));
+    let spared = RefCell::new(SparedTopics::except(names).in_mirror());
     let leave_out = |topics: &mut Vec<TopicInfo>, source: &Cluster| {
         topics.retain(|topic| !excluded.iter().any(|(_, it)| it.is_match(topic.name.as_str())));
         if topic_patterns.is_none() {

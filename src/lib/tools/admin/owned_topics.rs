@@ -1,5 +1,9 @@
-//! Decides which topics a pattern spares: those that brokers and other tools create for themselves,
-//! such as Kafka Connect, Kafka Streams, MirrorMaker, schema registries and klog.
+//! Decides which topics a pattern spares.
+//!
+//! A deletion spares all that brokers and other tools create for themselves, such as Kafka Connect,
+//! Kafka Streams, MirrorMaker, schema registries and klog. A mirror leaves out only the bookkeeping
+//! of brokers, MirrorMaker and klog, which means nothing in another cluster. Applications need the
+//! rest when they move.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -22,17 +26,23 @@ use crate::types::{TopicId, TopicName};
 /// Only one record of each partition is needed.
 const FETCH_BYTES: usize = 16 << 10;
 
-/// The names that tools give their topics.
+/// The names of the bookkeeping of brokers, managed services, klog and MirrorMaker 2.
+static BOOKKEEPING_NAME: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"^(?:(__|_confluent|_redpanda).*|(.+\.checkpoints|mm2-.+)\.internal)$";
+    Regex::new(pattern).expect("the pattern is valid")
+});
+
+/// The names that tools give their other topics.
 static OWNED_NAME: LazyLock<Regex> = LazyLock::new(|| {
     let patterns = [
-        // Brokers, managed services and registries.
-        r"__.*|_confluent.*|_redpanda.*|_schemas[-_.].*|_dek_registry_keys",
+        // Registries.
+        r"_schemas[-_.].*|_dek_registry_keys",
         r"kafkasql-(journal|snapshots)",
         // Kafka Streams.
         r".+-(changelog|repartition)",
         r".+-(?i:subscription-(registration|response))(-[0-9]+)?-topic",
         // MirrorMaker 2.
-        r"(.+\.)?heartbeats|.+\.checkpoints\.internal|mm2-.+\.internal",
+        r"(.+\.)?heartbeats",
     ];
     Regex::new(&format!("^(?:{})$", patterns.join("|"))).expect("the pattern is valid")
 });
@@ -75,6 +85,8 @@ pub struct SparedTopics {
     named: BTreeSet<String>,
     /// The topics whose records are not read, so that only a name can spare them.
     pub unread: BTreeSet<TopicName>,
+    /// Whether only bookkeeping is spared.
+    is_mirror: bool,
     /// Whether each topic that was checked is spared.
     checked: BTreeMap<(TopicName, Option<TopicId>), bool>,
 }
@@ -84,6 +96,11 @@ impl SparedTopics {
     pub fn except<'a>(named: impl IntoIterator<Item = &'a str>) -> SparedTopics {
         let named = named.into_iter().map(str::to_owned).collect();
         SparedTopics { named, ..SparedTopics::default() }
+    }
+
+    /// Spares only the topics that a mirror leaves out.
+    pub fn in_mirror(self) -> SparedTopics {
+        SparedTopics { is_mirror: true, ..self }
     }
 
     /// Removes the spared topics from `matching`. Each topic is checked once, and returned only by
@@ -99,10 +116,11 @@ impl SparedTopics {
         new.retain(|it| !self.named.contains(it.name.as_str()));
         new.retain(|it| !self.checked.contains_key(&key(it)));
 
-        let mut owned = if new.is_empty() { BTreeSet::new() } else { by_name(cluster) };
+        let mut owned =
+            if new.is_empty() { BTreeSet::new() } else { by_name(cluster, self.is_mirror) };
         let mut unknown = new.clone();
         unknown.retain(|it| !owned.contains(&it.name) && !self.unread.contains(&it.name));
-        let found = by_records(client, &unknown, reporter).await;
+        let found = by_records(client, &unknown, self.is_mirror, reporter).await;
         owned.extend(found.iter().flatten().cloned());
 
         self.checked.extend(new.iter().map(|it| (key(it), owned.contains(&it.name))));
@@ -121,7 +139,7 @@ enum ConnectRole {
 }
 
 /// Returns the topics whose names show that they belong to a tool.
-fn by_name(cluster: &Cluster) -> BTreeSet<TopicName> {
+fn by_name(cluster: &Cluster, is_mirror: bool) -> BTreeSet<TopicName> {
     let names = || cluster.topics.keys().map(TopicName::as_str);
     let roles: BTreeSet<(&str, ConnectRole)> = names().filter_map(connect_role).collect();
     let is_of_connect = |(stem, _): (&str, ConnectRole)| {
@@ -134,10 +152,20 @@ fn by_name(cluster: &Cluster) -> BTreeSet<TopicName> {
         .filter_map(|name| name.strip_suffix("checkpoints.internal"))
         .filter(|prefix| prefix.ends_with('.'))
         .collect();
+    let has_mirror_maker =
+        names().any(|it| it.ends_with(".internal") && BOOKKEEPING_NAME.is_match(it));
 
     let is_owned = |topic: &&TopicInfo| {
         let name = topic.name.as_str();
-        topic.internal
+        let is_bookkeeping = topic.internal || BOOKKEEPING_NAME.is_match(name);
+        if is_mirror {
+            let source = name.strip_suffix("heartbeats");
+            let is_heartbeats = source.is_some_and(|it| it.is_empty() || sources.contains(&it));
+            // ksqlDB is a Streams application.
+            return is_bookkeeping && !name.starts_with("_confluent-ksql-")
+                || is_heartbeats && has_mirror_maker;
+        }
+        is_bookkeeping
             || state_topics::dependents(&topic.name).is_some()
             || OWNED_NAME.is_match(name)
             || connect_role(name).is_some_and(is_of_connect)
@@ -152,6 +180,7 @@ fn by_name(cluster: &Cluster) -> BTreeSet<TopicName> {
 async fn by_records(
     client: &Client,
     topics: &[&TopicInfo],
+    is_mirror: bool,
     reporter: &dyn Reporter,
 ) -> Result<BTreeSet<TopicName>, ClientError> {
     let mut owned = BTreeSet::new();
@@ -171,8 +200,11 @@ async fn by_records(
             _ => continue,
         };
         let first = fetched.for_each(|record| match record.key {
+            Some(key) if is_progress_record(key, record.value) => ControlFlow::Break(true),
             // A registry's first record has no value, but other tombstones show nothing.
-            Some(key) if is_state_record(key, record.value) => ControlFlow::Break(true),
+            Some(key) if !is_mirror && is_state_record(key, record.value) => {
+                ControlFlow::Break(true)
+            }
             Some(_) | None if record.value.is_none() => ControlFlow::Continue(()),
             Some(_) | None => ControlFlow::Break(false),
         })?;
@@ -184,6 +216,9 @@ async fn by_records(
         }
     }
 
+    if is_mirror {
+        return Ok(owned);
+    }
     // The other topics of a Connect cluster may still be empty.
     let stem = |name| connect_role(name).map(|(stem, _)| stem);
     let mut stems = BTreeSet::new();
@@ -246,12 +281,13 @@ fn connect_role(name: &str) -> Option<(&str, ConnectRole)> {
     Some((stem, role))
 }
 
-/// Returns whether Kafka Connect, a schema registry or klog has written the record for itself.
-fn is_state_record(key: &[u8], value: Option<&[u8]>) -> bool {
+fn is_progress_record(key: &[u8], value: Option<&[u8]>) -> bool {
     let record = [key, b" ", value.unwrap_or_default()].concat();
-    if PROGRESS_RECORD.is_match(&String::from_utf8_lossy(&record)) {
-        return true;
-    }
+    PROGRESS_RECORD.is_match(&String::from_utf8_lossy(&record))
+}
+
+/// Returns whether Kafka Connect or a schema registry has written the record for itself.
+fn is_state_record(key: &[u8], value: Option<&[u8]>) -> bool {
     if let Ok(key) = serde_json::from_slice::<Value>(key) {
         let is_of_registry = key["keytype"].is_string() && key["magic"].is_number();
         // A source offset has the key `[CONNECTOR, SOURCE_PARTITION]`.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use klog::client::{Isolation, OffsetSpec, TopicInfo};
 use klog::internal::records::time::now_ms;
 use klog::internal::tools::admin::lag_age::format_age;
+use klog::internal::tools::admin::owned_topics::SparedTopics;
 use klog::internal::tools::admin::{groups, replicas};
 use klog::types::{BrokerId, TopicName, TopicPartition, WallMs};
 use serde::Serialize;
@@ -44,7 +45,8 @@ struct ListArgs {
     /// Only topics that were not written or read for this long
     ///
     /// A topic is idle if none of its remaining records has a timestamp that recent, and no group
-    /// has a member or a committed offset in it. Consumers without a group cannot be seen.
+    /// has a member or a committed offset in it. Consumers without a group cannot be seen. The
+    /// topics of other tools, such as _schemas and changelogs, are listed only by their exact name.
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     idle: Option<Duration>,
 }
@@ -130,6 +132,9 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open(ctx)?;
     let (mut topics, missing) = selector.find(&session, args.internal)?;
     if let Some(idle) = args.idle {
+        let mut spared = SparedTopics::except(args.topic.iter().map(String::as_str));
+        let cluster = session.client.cluster();
+        session.block_on(spared.remove_from(&mut topics, (&session.client, &cluster), &out))?;
         keep_idle(&session, &mut topics, idle)?;
     }
     // Scripts that split the columns expect the size last.
