@@ -117,6 +117,21 @@ fn dump_is_restored_only_into_as_many_partitions() {
 }
 
 #[test]
+fn dump_into_a_topic_that_grows_with_it_gets_no_warning() {
+    let node = Node::start();
+    create(&node, "t", 6);
+    create(&node, "empty", 2);
+    ok_words(&node, "produce t -K:", &keyed(60, "v"));
+    let dump = |partition| ok_words(&node, &format!("consume t -e -J -p {partition}"), "");
+    let dump = String::from_iter((0..6).map(dump));
+    for (topic, flag) in [("new", ""), ("empty", " --grow-if-empty")] {
+        let output = run_words(&node, &format!("produce {topic} -J -q{flag}"), &dump);
+        assert_eq!(output.assert_success().stderr, "");
+        assert_eq!(placed(&node, topic), placed(&node, "t"));
+    }
+}
+
+#[test]
 fn dump_with_a_key_in_two_partitions_is_not_merged() {
     let node = Node::start();
     create(&node, "t", 3);

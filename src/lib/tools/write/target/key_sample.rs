@@ -28,11 +28,15 @@ const THOROUGH_OFFSETS: i64 = 16_384;
 /// A partitioner is recognised even if one key in this many is elsewhere.
 const STRAY_KEY_RATIO: usize = 8;
 
+/// A partitioner is recognised only if chance would fit the keys less than once in 2^19 times. That
+/// takes 19 keys in two partitions, and 8 in six.
+const EVIDENCE_BITS_MIN: f64 = 19.0;
+
 /// Some keys that have a value in a topic.
 #[derive(Default)]
 pub(super) struct KeySample {
     keys: HashMap<Vec<u8>, StoredKey>,
-    /// The partitioners that fit the keys best. Empty if none fits, or if there are no keys.
+    /// The partitioners that fit the keys best. Empty if none fits, or if the keys are too few.
     pub partitioners: Vec<Partitioner>,
     /// Whether the topic may have other keys.
     pub is_partial: bool,
@@ -93,6 +97,11 @@ impl KeySample {
         self.keys.is_empty()
     }
 
+    /// Returns whether a key may be elsewhere than where a recognised partitioner puts it.
+    pub fn needs_lookup(&self) -> bool {
+        self.has_strays || self.partitioners.is_empty() && !self.is_empty()
+    }
+
     pub fn partition_of(&self, key: &[u8]) -> Option<PartitionIndex> {
         self.keys.get(key).map(|stored| stored.newest.1)
     }
@@ -135,7 +144,9 @@ impl KeySample {
         self.has_strays = !strays.contains(&0) || self.keys.values().any(|it| it.live.len() > 1);
         self.partitioners.clear();
         for (partitioner, strays) in KEY_PARTITIONERS.into_iter().zip(strays) {
-            if strays <= allowed && !self.keys.is_empty() {
+            // A stray key cancels one that fits.
+            let bits = self.keys.len().saturating_sub(2 * strays) as f64 * (count as f64).log2();
+            if strays <= allowed && bits >= EVIDENCE_BITS_MIN {
                 self.partitioners.push(partitioner);
             }
         }
@@ -144,10 +155,7 @@ impl KeySample {
 }
 
 /// Returns the committed offsets of the partitions that have some, and a leader.
-pub(super) fn stored_ranges(
-    endpoint: Endpoint<'_>,
-    name: &TopicName,
-) -> Result<Ranges, ClientError> {
+fn stored_ranges(endpoint: Endpoint<'_>, name: &TopicName) -> Result<Ranges, ClientError> {
     let mut ranges = Ranges::new();
     let info = endpoint.wait(endpoint.client.topic(name, false));
     let Some(info) = unless_refused(info)? else { return Ok(ranges) };
@@ -175,7 +183,7 @@ pub(super) fn tails(ranges: &Ranges, len: i64) -> Ranges {
 }
 
 /// Visits the committed records. Stops without an error if it may not read them.
-pub(super) fn visit_records(
+fn visit_records(
     endpoint: Endpoint<'_>,
     ranges: Ranges,
     visit: &mut dyn FnMut(&TopicPartition, &ConsumerRecord<'_>),

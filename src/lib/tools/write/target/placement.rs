@@ -35,8 +35,6 @@ enum Strategy {
     /// The producer's partitioner is right, or nothing shows that it is wrong.
     Configured,
     Recognised(Partitioner),
-    /// No partitioner fits the stored keys, so only those in the sample can be found.
-    Sampled,
 }
 
 struct DumpKey {
@@ -61,7 +59,7 @@ impl KeyPlacement {
     #[inline]
     pub fn places_keys(&self) -> bool {
         self.strategy != Strategy::Configured
-            || self.stored.as_ref().is_some_and(|stored| stored.has_strays)
+            || self.stored.as_ref().is_some_and(KeySample::needs_lookup)
     }
 
     #[inline]
@@ -81,32 +79,26 @@ impl KeyPlacement {
         if self.strategy == Strategy::Undecided {
             self.strategy = self.choose_strategy(topic, rules, count)?;
         }
-        if let Some(stored) = self.stored.as_ref().filter(|stored| stored.has_strays) {
+        if let Some(stored) = self.stored.as_ref().filter(|stored| stored.needs_lookup()) {
             if is_tombstone
                 && !rules.allows_loss
                 && let Some(both) = stored.split(key)
             {
                 return Err(split_key(topic, both));
             }
-            if !rules.names_partitioner
-                && let Some(partition) = stored.partition_of(key)
-            {
-                return Ok(Some(partition));
+            if let Some(partition) = stored.partition_of(key) {
+                if !rules.names_partitioner {
+                    return Ok(Some(partition));
+                }
+                let named = configured_partitioner(topic).partition_of_key(key, count);
+                if stored.partitioners.is_empty() && named != Some(partition) {
+                    return Err(contradiction(topic, "another partitioner"));
+                }
             }
         }
         match self.strategy {
             Strategy::Undecided | Strategy::Configured => Ok(None),
             Strategy::Recognised(partitioner) => Ok(partitioner.partition_of_key(key, count)),
-            Strategy::Sampled => {
-                let Some(stored) = self.stored(topic)?.partition_of(key) else { return Ok(None) };
-                let configured = configured_partitioner(topic);
-                if rules.names_partitioner
-                    && configured.partition_of_key(key, count) != Some(stored)
-                {
-                    return Err(contradiction(topic, "no known partitioner"));
-                }
-                Ok(Some(stored))
-            }
         }
     }
 
@@ -128,9 +120,6 @@ impl KeyPlacement {
                 "no known partitioner fits the keys of topic '{name}', so a record may miss the \
                  partition that has its key; only its oldest and newest keys were read"
             ));
-        }
-        if stored.partitioners.is_empty() && !stored.is_empty() {
-            return Ok(Strategy::Sampled);
         }
 
         let mut fitting = stored.partitioners.clone();
@@ -227,9 +216,15 @@ impl KeyPlacement {
         let fits_all = |partitioner, count| {
             self.dump_keys.iter().all(|it| fits(partitioner, (&it.key, it.partition), count))
         };
-        let original = (1..=DUMP_PARTITIONS_MAX).find_map(|count| {
-            KEY_PARTITIONERS.into_iter().find(|partitioner| fits_all(*partitioner, count))
-        });
+        let fitting = |count| KEY_PARTITIONERS.into_iter().find(|it| fits_all(*it, count));
+        // Later records may still give the topic the partition count of the dump.
+        if topic.may_grow
+            && (topic.is_compacted()? == Some(false)
+                || (count..=DUMP_PARTITIONS_MAX).find_map(fitting).is_some())
+        {
+            return Ok(());
+        }
+        let original = (1..=DUMP_PARTITIONS_MAX).find_map(fitting);
         let partitioner = original.unwrap_or(Partitioner::Murmur2);
         let Some(mismatch) = self.dump_keys.iter().find_map(|dumped| {
             let of_key = partitioner.partition_of_key(&dumped.key, count)?;

@@ -91,6 +91,7 @@ impl<'a> Targets<'a> {
         let topic = &mut self.targets[index].topic;
         let info = self.endpoint.wait(self.endpoint.client.topic(&topic.name, false))?;
         if self.endpoint.is_unwritten(&info)? {
+            topic.may_grow = true;
             self.growable.insert(info.name, None);
         }
         Ok(())
@@ -139,6 +140,7 @@ impl<'a> Targets<'a> {
             Err(ClientError::UnknownTopic { .. }) => {
                 self.create_topic(target.name())?;
                 target.topic.is_new = true;
+                target.topic.may_grow = self.growable.contains_key(target.name());
             }
             Err(error) => return Err(error.into()),
         }

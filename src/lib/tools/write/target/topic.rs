@@ -17,13 +17,23 @@ pub(super) struct Topic<'a> {
     pub reporter: &'a dyn Reporter,
     /// Whether this run has created the topic.
     pub is_new: bool,
+    /// Whether the topic gains the partitions that records name.
+    pub may_grow: bool,
     configs: Option<Described>,
     prefetch: Option<JoinHandle<Result<Vec<ConfigEntry>, ClientError>>>,
 }
 
 impl<'a> Topic<'a> {
     pub fn new(endpoint: Endpoint<'a>, name: TopicName, reporter: &'a dyn Reporter) -> Topic<'a> {
-        Topic { endpoint, name, reporter, is_new: false, configs: None, prefetch: None }
+        Topic {
+            endpoint,
+            name,
+            reporter,
+            is_new: false,
+            may_grow: false,
+            configs: None,
+            prefetch: None,
+        }
     }
 
     /// Returns the partition count in the client's metadata.
