@@ -36,6 +36,8 @@ struct Route {
     restores: Option<&'static str>,
     /// Adds the lines `KEY:VALUE` of the file `log` to the existing `t` in `$A`.
     writes_lines: Option<&'static str>,
+    /// Runs `$COMMAND` for the records of `t` that the group `$GROUP` has not processed.
+    runs_command: Option<&'static str>,
 }
 
 fn routes() -> Vec<Route> {
@@ -102,6 +104,16 @@ fn routes() -> Vec<Route> {
             ..none
         },
         Route { follows_into_target: Some("klog produce t -b $B --follow log"), ..none },
+        Route {
+            runs_command: Some(r#"klog consume t -g $GROUP -e --retries 0 --exec "$COMMAND""#),
+            ..none
+        },
+        Route {
+            runs_command: Some(
+                r#"klog consume t --share $GROUP -o start -e --retry-delay 0s --exec "$COMMAND""#,
+            ),
+            ..none
+        },
     ]
 }
 
@@ -411,6 +423,36 @@ fn a_restore_does_not_put_a_key_into_a_second_partition() {
     );
 }
 
+#[test]
+fn a_few_stored_keys_do_not_choose_the_partitioner() {
+    const FILL: &str = "klog topic create t -b $C -p 6 -c cleanup.policy=compact
+        klog produce t -b $C -K: --partitioner fnv1a <<< $'a:old\\nb:old'
+        seq 12 | sed 's/.*/key&:new/' > log";
+    fn expect_default(scene: &Scene, cluster: &str) {
+        scene.ok("klog topic create java -p 6; klog produce java -K: < log");
+        let placed = |topic: &str| {
+            scene.ok(&format!(r"klog consume {topic} -e --grep k:key -f '%k %p\n' | sort"))
+        };
+        assert_eq!(placed(&format!("t -b {cluster}")), placed("java"));
+    }
+    for_each_route(
+        |route| route.writes_lines,
+        |scene, script| {
+            scene.ok(&format!("C=$A; {FILL}; echo a:new >> log; echo b:new >> log; {script}"));
+            expect_default(scene, "$A");
+            assert_eq!(scene.ok("klog consume t --last-per-key"), "new\n".repeat(14));
+        },
+    );
+    for_each_route(
+        |route| route.restores,
+        |scene, script| {
+            scene.ok(&format!("C=$B; {FILL}; klog topic create t -p 6 -c cleanup.policy=compact"));
+            scene.ok(&format!("klog produce t -K: < log; {script}"));
+            expect_default(scene, "$B");
+        },
+    );
+}
+
 /// Registers a record with one field as the first schema of a registry.
 fn register(scene: &Scene, registry: &str, subject: &str, field: &str) {
     let schema =
@@ -432,6 +474,57 @@ fn a_schema_id_that_means_another_schema_is_not_written() {
             );
             scene.run(script).assert_failure(1, &["schema id 1 is another schema"]);
             assert_eq!(scene.ok("klog consume t -e -b $B -f ."), "");
+        },
+    );
+}
+
+#[test]
+fn a_failed_stage_fails_the_record_only_in_the_last_pipeline() {
+    for_each_route(
+        |route| route.runs_command,
+        |scene, script| {
+            scene.add("first");
+            let command = "if yes | grep -q y; then echo alert; fi; false | cat; yes | head -1";
+            assert_eq!(scene.ok(&format!("GROUP=a COMMAND='{command}'; {script}")), "alert\ny\n");
+            let failed = scene.run(&format!("GROUP=b COMMAND='(exit 3) | cat'; {script}"));
+            failed.assert_failure(1, &["exit status: 3"]);
+        },
+    );
+}
+
+#[test]
+fn stored_records_keep_their_bytes_or_are_refused() {
+    for_each_route(
+        |route| route.restores,
+        |scene, script| {
+            register(scene, "$RB", "t-value", "debit");
+            scene.ok(r#"klog topic create t -b $B; klog produce t <<< '{"debit":1}'"#);
+            scene.ok(&format!("export KLOG_SCHEMA_REGISTRY_URL=$RB; {script}"));
+            assert_eq!(scene.ok("klog consume t -e -b $B"), "{\"debit\":1}\n");
+
+            scene.ok(r#"klog produce t <<< '{"debit":2}'
+                klog consume t -e | klog produce t -b $B --registry $RB --value-schema t-value"#);
+            scene.run(script).assert_failure(1, &["have schema ids", "--value-schema raw"]);
+            assert_eq!(scene.ok("klog consume t -e -b $B -f ."), "...");
+            scene.ok(&format!("{script} --value-schema raw"));
+        },
+    );
+}
+
+#[test]
+fn the_last_records_decide_whether_plain_json_needs_a_schema() {
+    for_each_route(
+        |route| route.writes_lines,
+        |scene, script| {
+            register(scene, "$RA", "t-value", "debit");
+            scene
+                .ok(&format!(r#"echo 'k:{{"debit":1}}' > log; {script}; {script} --registry $RA"#));
+            assert_eq!(scene.ok("klog consume t -e"), "{\"debit\":1}\n".repeat(2));
+
+            scene.ok("cat log log log | klog produce t -K: --registry $RA --value-schema t-value");
+            scene.run(script).assert_failure(1, &["have schema ids", "--value-schema raw"]);
+            assert_eq!(scene.ok("klog consume t -e -f ."), ".....");
+            scene.ok(&format!("{script} --value-schema raw"));
         },
     );
 }

@@ -117,7 +117,7 @@ fn plain_input_is_encoded_with_the_subject_of_its_topic() {
         ("t", "{\"debit\":1}\n", ":000000000102"),
         ("t -K=", "{\"id\":3}={\"debit\":2}\n", "000000000206:000000000104"),
         ("t --input csv", "debit\n3\n", ":000000000106"),
-        ("-J", "{\"topic\":\"t\",\"value\":{\"debit\":4}}\n", ":000000000108"),
+        ("t -J --value-schema t-value", "{\"value\":{\"debit\":4}}\n", ":000000000108"),
         ("t --map .value.debit+=1", "{\"debit\":4}\n", ":00000000010a"),
         ("t", "\0\0\0\0\x07x\n", ":000000000778"),
         ("t -J -H __value_schema_id=x", "{\"value\":\"a\"}\n", ":61"),
@@ -131,12 +131,36 @@ fn plain_input_is_encoded_with_the_subject_of_its_topic() {
     assert_eq!(last(), ":7b7d");
     produce("other", "{\"debit\":1}\n").assert_success();
     assert_eq!(ok_words(&node, "consume other -e", ""), "{\"debit\":1}\n");
-    for (flag, stored) in
-        [("", ":000000000102"), (" --value-schema raw", ":7b226465626974223a317d")]
-    {
+    produce("-J", "{\"topic\":\"t\",\"value\":{\"debit\":4}}\n")
+        .assert_failure(1, &["have schema ids", "--value-schema raw"]);
+    for (flag, stored) in [
+        (" --value-schema t-value", ":000000000102"),
+        (" --value-schema raw", ":7b226465626974223a317d"),
+    ] {
         ok_words(&node, &format!("topic copy other t --append --registry {url}{flag}"), "");
         assert_eq!(last(), stored, "{flag}");
     }
+}
+
+#[test]
+fn redrive_keeps_the_bytes_of_dead_letters() {
+    let (node, url) = node_with_registry();
+    let record = "{\"debit\":1}\n";
+    for topic in ["empty", "encoded"] {
+        register_field(&node, &url, &format!("{topic}-value"), "debit");
+        ok_words(&node, &format!("topic create {topic}"), "");
+    }
+    ok_words(&node, &format!("produce encoded --registry {url}"), record);
+    ok_words(&node, "produce letters", record);
+    let redrive = format!("topic redrive letters -y --again --registry {url} --to");
+    ok_words(&node, &format!("{redrive} empty"), "");
+    assert_eq!(ok_words(&node, "consume empty -e", ""), record);
+    run_words(&node, &format!("{redrive} encoded"), "")
+        .assert_failure(1, &["have schema ids", "--allow-loss"]);
+
+    // This one returns to the topic that has had it.
+    ok_words(&node, "produce own -H __connect.errors.topic=encoded", record);
+    ok_words(&node, "topic redrive own -y --to encoded", "");
 }
 
 #[test]

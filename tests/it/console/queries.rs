@@ -234,6 +234,16 @@ fn empty_schema_field_means_the_schema_of_the_chosen_topic() {
 }
 
 #[test]
+fn subject_of_a_topic_with_plain_json_is_not_applied() {
+    let setup = Setup::new();
+    setup.produce("orders", [json!({ "value": "{}" })]);
+    let form = "topic=orders&key=&key_encoding=null&value_encoding=schema&value_schema=&value={}";
+    let (status, body) = setup.console.send("POST", "/produce", form);
+    assert!(status == 200 && body.contains("Produced"), "{body}");
+    assert_eq!(setup.sandbox.run("consume orders -e").assert_success().stdout, "{}\n{}\n");
+}
+
+#[test]
 fn reset_to_a_later_time_is_refused() {
     let setup = Setup::new();
     setup.produce("t", [json!({ "value": "a" })]);

@@ -154,6 +154,23 @@ fn resumed_append_deletes_the_keys_of_earlier_runs() {
 }
 
 #[test]
+fn resumed_copy_keeps_the_keys_of_other_writers() {
+    let node = Node::start();
+    ok_words(&node, "topic create t u -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -K =", "own=1\ntaken=1\n");
+    ok_words(&node, "produce u -K =", "other=1\ntaken=1\n");
+    let copy = |from: &str| {
+        ok_words(&node, &format!("topic copy {from} c --txn {from} --append --where .value==1"), "")
+    };
+    copy("t");
+    copy("u");
+    ok_words(&node, "produce t -K = -Z", "own=2\nother=2\ntaken=\n");
+    copy("t");
+    let copied = "own=1\ntaken=1\nother=1\ntaken=1\nown=NULL\n";
+    assert_eq!(ok_words(&node, "consume c -e -K = -Z", ""), copied);
+}
+
+#[test]
 fn deletion_of_a_key_from_the_value_stops_a_filtered_copy() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");

@@ -158,7 +158,7 @@ codes! {
     InvalidSchema "invalid_schema" "A schema cannot be parsed";
     IncompatibleSchema "incompatible_schema" "The compatibility level forbids the schema";
     SchemaMismatch "schema_mismatch" "A record does not match its schema";
-    SchemaConflict "schema_conflict" "A copy would overwrite a schema";
+    SchemaConflict "schema_conflict" "A write conflicts with stored schemas or their ids";
     KeyHasSchema "key_has_schema" "`--partitioner` cannot hash a key with a schema";
     CannotDecode "cannot_decode" "`topic diff` cannot use a record's schema";
 

@@ -423,6 +423,11 @@ impl Producer {
         Ok(())
     }
 
+    /// Returns the producer id that the transactional id has now.
+    pub(crate) fn transactional_producer_id(&self) -> Option<i64> {
+        Some(self.transactions().ok()?.identity().id)
+    }
+
     /// Adds a group's offsets to the transaction, so they are committed only if it commits
     /// (KIP-447).
     ///

@@ -25,7 +25,6 @@ use crate::records::time::now_ms;
 use crate::tools::copy::CLIENT_PROPERTIES;
 use crate::tools::copy::redrive::{Redrive, RedriveParams, RedriveRules};
 use crate::tools::read::scan::{ScanError, Scanner, Sink};
-use crate::tools::write::target::Subjects;
 use crate::tools::{Endpoint, Reporter, Silent, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName};
 
@@ -152,10 +151,7 @@ fn with_plan(
         again: request.has("again"),
         overwrite: request.has("overwrite"),
         progress_topic: None,
-        rules: RedriveRules {
-            subjects: request.console.config.registry.clone().map(Subjects::new),
-            ..RedriveRules::default()
-        },
+        rules: RedriveRules::default(),
     };
 
     let mut config = request.console.operation_config();

@@ -68,6 +68,9 @@ fn from_registry(request: &PageRequest, topic: &str, recent: Option<&OwnedRecord
     {
         if let Some(writer) = writer_schema(registry, &stored, part) {
             *schema = Some(writer.selector(schema.as_deref()));
+        } else if is_plain(&stored, part) {
+            // The subject only describes the records.
+            *schema = None;
         }
     }
     schemas
@@ -80,6 +83,13 @@ pub fn selector(
     part: RecordPart,
 ) -> Option<String> {
     Some(writer_schema(request.console.config.registry.as_ref()?, stored, part)?.selector(None))
+}
+
+/// Returns whether a part is there, and has neither a schema id nor a GUID.
+fn is_plain(stored: &RecordView<'_>, part: RecordPart) -> bool {
+    let bytes = if part == RecordPart::Key { stored.key } else { stored.value };
+    let has_header = stored.headers.iter().any(|header| header.name == part.header().as_bytes());
+    !has_header && bytes.is_some_and(|bytes| !matches!(bytes, [0 | 1, _, _, _, _, ..]))
 }
 
 fn writer_schema(

@@ -4,7 +4,7 @@
 //! transaction also commits them to the group with the transactional id's name, which shows the
 //! copy's lag. While that group has an offset, it counts: the user may have reset it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,9 @@ pub(super) struct CheckpointStore {
     /// The replication factor of a new progress topic.
     pub replicas: Option<i16>,
     pub filter_hash: Option<u64>,
+    /// The ids of the producers of all runs, if the copy has a filter. A transactional id gets a
+    /// new one when it expires, and when its epochs run out.
+    pub producer_ids: BTreeSet<i64>,
     /// Whether this producer has stored checkpoints.
     has_put: bool,
 }
@@ -53,6 +56,9 @@ struct StoredCheckpoint {
     keeps_partitions: bool,
     /// Whether the same transaction has committed the offset to the group.
     is_in_group: bool,
+    /// Only the first partition has them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    producer_ids: BTreeSet<i64>,
 }
 
 impl CheckpointStore {
@@ -62,6 +68,7 @@ impl CheckpointStore {
             has_group,
             replicas: None,
             filter_hash,
+            producer_ids: BTreeSet::new(),
             has_put: false,
         }
     }
@@ -85,6 +92,10 @@ impl CheckpointStore {
     ) -> Result<Saved, ToolError> {
         let entries = job.load_progress(self.replicas)?;
         self.has_put = false;
+        for stored in entries.values().flat_map(|it| serde_json::from_str::<StoredCheckpoint>(it)) {
+            self.producer_ids.extend(stored.producer_ids);
+        }
+        self.add_producer(job);
         // A deposed coordinator may serve stale offsets, but cannot accept a commit. So an offset
         // in an aborted transaction locates the current one.
         if self.has_group
@@ -143,6 +154,8 @@ impl CheckpointStore {
             return Err(target_deleted(&to));
         }
 
+        self.add_producer(&copier.job);
+        let mut producer_ids = self.producer_ids.clone();
         let mut offsets = Vec::new();
         for (tp, (offset, offset_map)) in checkpoints {
             // Store both topic ids, because a topic may be recreated before the commit.
@@ -159,6 +172,7 @@ impl CheckpointStore {
                 target: checkpoint.to_string(),
                 keeps_partitions,
                 is_in_group: self.has_group,
+                producer_ids: std::mem::take(&mut producer_ids),
             };
             let value = serde_json::to_string(&stored).expect("the fields are plain values");
             copier.job.put(&key_of(&tp.topic, tp.partition), Some(&value))?;
@@ -171,6 +185,12 @@ impl CheckpointStore {
             copier.job.send_offsets(&self.id, &offsets)?;
         }
         copier.job.commit()
+    }
+
+    fn add_producer(&mut self, job: &Job<'_>) {
+        if self.filter_hash.is_some() {
+            self.producer_ids.extend(job.producer().transactional_producer_id());
+        }
     }
 }
 

@@ -17,7 +17,8 @@ use super::{
     source_truncated,
 };
 use crate::client::{
-    ClientError, Cluster, CommittedOffset, Consumer, ErrorCode, Position, TopicInfo, Topics,
+    ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, ErrorCode, Position,
+    TopicInfo, Topics,
 };
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
 use crate::records::text::shell_quote;
@@ -27,7 +28,7 @@ use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
 use crate::tools::read::source::{POLL_TIMEOUT, Ranges, Source, SourceEvent, Subscription};
 use crate::tools::read::time_range;
 use crate::tools::write::job::{Guarantee, Job, JobParams, ProgressStore};
-use crate::tools::write::target::{SchemaIdCheck, SplitKeys, Subjects, Target, TargetRules};
+use crate::tools::write::target::{SchemaIdCheck, SplitKeys, Target, TargetRules};
 use crate::tools::{
     CancellationToken, Endpoint, Reporter, Side, Silent, ToolError, ToolErrorKind, log_end,
 };
@@ -71,8 +72,8 @@ pub struct CopyParams<'a> {
     pub allows_loss: bool,
     /// Whether the user has named the partitioner.
     pub names_partitioner: bool,
-    /// Set if records without a schema id are to be encoded with the target's subjects.
-    pub subjects: Option<&'a Subjects>,
+    /// See [`TargetRules::unspecified_schemas`].
+    pub unspecified_schemas: [bool; 2],
     /// Applies only between two clusters.
     pub schema_ids: SchemaIds,
     /// How long to wait for the transactions that are open in the source.
@@ -300,6 +301,15 @@ impl<'a> CopyPlan<'a> {
         Ok(Some(DeadLetters::new(target, Some(job), None, self.reporter)))
     }
 
+    /// Returns whether a run with this transactional id has written a record of the target. Only a
+    /// copy with a filter can tell, after [`CopyPlan::copier`].
+    pub fn has_written(&self, record: &ConsumerRecord<'_>) -> bool {
+        let Some((store, (id, _))) = self.store.as_ref().zip(record.batch.producer) else {
+            return false;
+        };
+        store.producer_ids.contains(&id.get())
+    }
+
     /// Fails if the client may not read the target, which a resumed run is going to need.
     pub fn check_readable(&self, target: &TopicInfo) -> Result<(), ClientError> {
         let Some(tp) = partitions_of(target).into_iter().next() else { return Ok(()) };
@@ -330,6 +340,8 @@ impl<'a> CopyPlan<'a> {
         let checkpoints = &saved.checkpoints;
         self.check_filter(checkpoints)?;
         self.add_route(copier, &saved, target.partitions.len())?;
+        // A later route would compare records with those of this very run.
+        self.params.unspecified_schemas = [false; 2];
         if let Some(dead_letters) = &mut copier.dead_letters {
             dead_letters.attach(&copier.job)?;
         }
@@ -399,25 +411,24 @@ impl<'a> CopyPlan<'a> {
 
     /// Returns the target with the guards that this copy needs.
     pub(super) fn target(&self, keeps_partitions: bool) -> Target<'a> {
-        let CopyParams { from, to, follows, edits_keys, merges_keys, subjects, .. } = self.params;
-        let moves_keys = !keeps_partitions || edits_keys || subjects.is_some();
+        let CopyParams { from, to, follows, edits_keys, merges_keys, .. } = self.params;
+        let moves_keys = !keeps_partitions || edits_keys;
         let split_keys = match moves_keys && (self.source.partitions.len() > 1 || follows) {
             false => SplitKeys::Ignore,
             true if merges_keys => SplitKeys::All,
             true => SplitKeys::Moved,
         };
         let compares_ids = self.params.schema_ids == SchemaIds::Compare && !self.shares_cluster;
-        // A run that this check has stopped leaves a checkpoint, so later runs need it too.
-        let appends =
-            self.params.appends && self.existing_target.is_some() && !self.has_empty_target;
+        // A run that a check has stopped leaves a checkpoint, so later runs need the checks too.
+        let has_records = self.existing_target.is_some() && !self.has_empty_target;
         let rules = TargetRules {
             source: Some((self.from, from.clone())),
             allows_loss: self.params.allows_loss,
             names_partitioner: self.params.names_partitioner,
-            checks_partitions: appends,
+            checks_partitions: self.params.appends && has_records,
             split_keys,
             schema_ids: compares_ids.then(|| SchemaIdCheck::new(self.from, self.to)),
-            subjects: subjects.cloned(),
+            unspecified_schemas: self.params.unspecified_schemas.map(|it| it && has_records),
             ..TargetRules::default()
         };
         Target::new(self.to, to.clone(), rules, self.reporter)

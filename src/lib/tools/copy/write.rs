@@ -14,7 +14,7 @@ use crate::client::{
 };
 use crate::records::record::{HeaderView, InputRecord, RecordView};
 use crate::tools::write::job::Job;
-use crate::tools::write::target::{EncodeBuffers, Origin};
+use crate::tools::write::target::Origin;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition, WallMs};
 
@@ -50,8 +50,6 @@ struct FetchWriter<'c, 'a> {
 /// A record that has passed the guards of its target.
 struct Admitted<'r> {
     record: NewRecord<'r>,
-    /// Whether it differs from what the target was given.
-    is_encoded: bool,
     /// Whether it has left a partition that other records keep.
     has_moved: bool,
 }
@@ -203,7 +201,6 @@ impl FetchWriter<'_, '_> {
     ) -> Result<(), Stop> {
         let reusable = batch.compressed().filter(|records| self.is_worth_reusing(records));
         let mut held = reusable.map(Held::new);
-        let mut buffers = EncodeBuffers::default();
         let mut write = |record: &ConsumerRecord<'_>| -> Result<(), Stop> {
             let views;
             let mut transformed = Ok(Transformed::Unchanged);
@@ -224,10 +221,9 @@ impl FetchWriter<'_, '_> {
             }
 
             let headers: Vec<Header<'_>> = record.headers.collect();
-            let admitted =
-                self.admit(self.unchanged(record, &headers), &mut buffers, record.offset);
+            let admitted = self.admit(self.unchanged(record, &headers), record.offset);
             if let Some(first) = &mut held {
-                if admitted.as_ref().is_ok_and(|it| !it.is_encoded) && first.add(record) {
+                if admitted.is_ok() && first.add(record) {
                     return Ok(());
                 }
                 self.release(batch, held.take())?;
@@ -290,7 +286,7 @@ impl FetchWriter<'_, '_> {
             let source = source.map_err(Stop::Corrupt)?;
             let headers: Vec<Header<'_>> = source.headers.collect();
             let record = self.unchanged(&source, &headers);
-            self.push(&Admitted { record, is_encoded: false, has_moved: false }, &source)?;
+            self.push(&Admitted { record, has_moved: false }, &source)?;
         }
         Ok(())
     }
@@ -300,12 +296,11 @@ impl FetchWriter<'_, '_> {
         results: &[InputRecord<'_>],
         source: &ConsumerRecord<'_>,
     ) -> Result<(), Stop> {
-        let mut parts: Vec<(Vec<Header<'_>>, EncodeBuffers)> =
-            results.iter().map(|result| (headers_of(result), EncodeBuffers::default())).collect();
+        let headers: Vec<Vec<Header<'_>>> = results.iter().map(headers_of).collect();
         let original = self.unchanged(source, &[]);
         let mut admitted = Vec::with_capacity(results.len());
         // A checkpoint cannot lie between two results, so all are checked before one is sent.
-        for (result, (headers, buffers)) in results.iter().zip(&mut parts) {
+        for (result, headers) in results.iter().zip(&headers) {
             let new = NewRecord {
                 key: result.key.as_deref(),
                 value: result.value.as_deref(),
@@ -313,7 +308,7 @@ impl FetchWriter<'_, '_> {
                 timestamp: result.timestamp.map(WallMs).or(original.timestamp),
                 partition: result.partition.and(original.partition),
             };
-            match self.admit(new, buffers, source.offset) {
+            match self.admit(new, source.offset) {
                 Ok(new) => admitted.push(new),
                 Err(stop) => return self.set_aside(source, stop),
             }
@@ -344,19 +339,13 @@ impl FetchWriter<'_, '_> {
     fn admit<'r>(
         &mut self,
         mut record: NewRecord<'r>,
-        buffers: &'r mut EncodeBuffers,
         offset: Offset,
     ) -> Result<Admitted<'r>, Stop> {
         let refused = |error| Stop::Refused(offset, error);
-        let key = record.key;
-        let is_encoded = self.route.target.encode(&mut record, buffers).map_err(refused)?;
-        if is_encoded && record.key != key {
-            record.partition = None;
-        }
         let has_moved = self.route.keeps_partitions && record.partition.is_none();
         let origin = Origin::at(self.fetched.tp().partition, offset);
         self.route.target.admit(&mut record, origin).map_err(refused)?;
-        Ok(Admitted { record, is_encoded, has_moved })
+        Ok(Admitted { record, has_moved })
     }
 
     #[inline]

@@ -223,8 +223,9 @@ fn target_rules<'a>(options: &Options, session: &Session, ctx: &Context) -> Targ
         ctx.out.warn(format!("cannot look for the topic's subjects: {error:#}"));
         None
     });
+    let is_dump = matches!(options.framing, Framing::JsonLines);
     let mut fingerprints = None;
-    if matches!(options.framing, Framing::JsonLines) && !options.allows_loss {
+    if is_dump && !options.allows_loss {
         let cluster = session.client.config().clone();
         fingerprints = Some(Arc::new(SchemaFingerprints::new(registry.clone(), cluster)));
     }
@@ -236,12 +237,10 @@ fn target_rules<'a>(options: &Options, session: &Session, ctx: &Context) -> Targ
         checks_partitions: options.partition.is_none() && !options.keeps_partitions,
         split_keys: if options.has_partitioner { SplitKeys::Moved } else { SplitKeys::Ignore },
         fingerprints,
-        subjects: registry.map(|registry| Subjects {
-            registry,
-            encodes_keys: options.key_schema.is_none(),
-            encodes_values: options.value_schema.is_none(),
-            scalars: options.scalars(),
-        }),
+        unspecified_schemas: [options.key_schema.is_none(), options.value_schema.is_none()],
+        subjects: registry
+            .filter(|_| !is_dump)
+            .map(|registry| Subjects { registry, scalars: options.scalars() }),
         ..TargetRules::default()
     }
 }

@@ -24,8 +24,7 @@ use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{Row, count_of, or_dash};
 use crate::output::{Output, Unit};
 use crate::process::signals;
-use crate::session::{Session, registry};
-use klog::internal::tools::write::target::Subjects;
+use crate::session::Session;
 
 #[derive(clap::Args)]
 struct RedriveArgs {
@@ -48,8 +47,8 @@ struct RedriveArgs {
     overwrite: bool,
     /// Send even if the target would misplace records
     ///
-    /// Keys then follow a named partitioner, and records that go to another topic are not encoded
-    /// with its subjects. A start offset that was deleted is only a warning.
+    /// Keys then follow a named partitioner, and plain JSON may go to a topic whose records have
+    /// schema ids. A start offset that was deleted is only a warning.
     #[arg(long, hide_short_help = true)]
     allow_loss: bool,
     /// Store which records were sent in this topic
@@ -175,11 +174,6 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let to = args.to.as_deref().map(name).transpose()?;
     let progress_topic = args.progress_topic.as_deref().map(name).transpose()?;
 
-    let registry = match &to {
-        Some(_) => registry::find(ctx, args.filter.pipeline.registry.as_deref())?,
-        None => None,
-    };
-
     let session = connect(ctx)?;
     let only = narrow(&mut filter.pipeline, &session, topic.as_str())?;
     let partitions = only.map(|partition| Partitions::from([partition])).or(args.partitions);
@@ -203,7 +197,6 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         rules: RedriveRules {
             allows_loss: args.allow_loss,
             names_partitioner: ctx.connection.property("partitioner").is_some(),
-            subjects: registry.map(Subjects::new),
         },
     };
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;

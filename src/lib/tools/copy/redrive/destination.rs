@@ -3,8 +3,8 @@
 use super::{ErrorHeaders, RedriveParams, RedriveRules, cannot_redrive, is_reserved};
 use crate::client::{Compression, NewRecord, ProducerConfig, TopicInfo};
 use crate::tools::admin::topic_config::{policy_of, value_in};
-use crate::tools::write::target::{EncodeBuffers, Origin, Target, TargetRules};
-use crate::tools::{Endpoint, Reporter, ToolError};
+use crate::tools::write::target::{Origin, Target, TargetRules};
+use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::TopicName;
 
 /// The configs that limit the size of a batch.
@@ -88,11 +88,15 @@ impl Destination {
         params: &RedriveParams,
         reporter: &'a dyn Reporter,
     ) -> Target<'a> {
-        let RedriveRules { allows_loss, names_partitioner, subjects } = params.rules.clone();
+        let RedriveRules { allows_loss, names_partitioner } = params.rules;
         // Without `to`, every record returns to a topic that has had the same bytes.
-        let subjects = if params.to.is_some() && !allows_loss { subjects } else { None };
-        let rules =
-            TargetRules { allows_loss, names_partitioner, subjects, ..TargetRules::default() };
+        let unspecified_schemas = [params.to.is_some(); 2];
+        let rules = TargetRules {
+            allows_loss,
+            names_partitioner,
+            unspecified_schemas,
+            ..TargetRules::default()
+        };
         Target::new(endpoint, self.info.name.clone(), rules, reporter)
     }
 
@@ -130,17 +134,20 @@ impl Destination {
     }
 }
 
-/// Passes a dead letter's contents through the guards of their target. A record that returns to its
-/// original topic keeps its bytes.
-pub fn admit<'r>(
+/// Passes a dead letter's contents through the guards of their target.
+pub fn admit(
     target: &mut Target<'_>,
-    record: &mut NewRecord<'r>,
+    record: &mut NewRecord<'_>,
     errors: &ErrorHeaders<'_>,
-    buffers: &'r mut EncodeBuffers,
 ) -> Result<(), ToolError> {
-    if errors.topic != Some(target.name().as_str().as_bytes()) {
-        let hint = "to send the bytes as they are, pass --allow-loss";
-        target.encode(record, buffers).map_err(|error| error.hint(hint))?;
+    if errors.topic == Some(target.name().as_str().as_bytes()) {
+        target.allow_plain();
     }
-    target.admit(record, Origin::default())
+    match target.admit(record, Origin::default()) {
+        Err(error) if matches!(error.kind, ToolErrorKind::SchemaConflict) => Err(error.hint(
+            "encode them with 'klog topic copy --append --value-schema SUBJECT', or send the raw \
+             bytes with --allow-loss",
+        )),
+        admitted => admitted,
+    }
 }

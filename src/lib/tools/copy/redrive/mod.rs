@@ -20,7 +20,6 @@ use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
 use crate::tools::read::blocking::read_records;
 use crate::tools::write::job::ProgressStore;
-use crate::tools::write::target::Subjects;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use destination::Destination;
@@ -52,14 +51,12 @@ pub struct RedriveParams {
 }
 
 /// The parts of [`TargetRules`](crate::tools::write::target::TargetRules) that apply to a redrive.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct RedriveRules {
     /// Whether the user accepts records that compaction or consumers would treat wrongly.
     pub allows_loss: bool,
     /// Whether the user has named the partitioner.
     pub names_partitioner: bool,
-    /// Set if the schema registry is known.
-    pub subjects: Option<Subjects>,
 }
 
 impl RedriveParams {

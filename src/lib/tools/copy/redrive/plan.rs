@@ -21,7 +21,7 @@ use crate::records::text::{count_of, excerpt};
 use crate::tools::copy::named_offset;
 use crate::tools::read::source::{Ranges, gap_error};
 use crate::tools::read::time_range::{self, TimeFilter};
-use crate::tools::write::target::{EncodeBuffers, Target};
+use crate::tools::write::target::Target;
 use crate::tools::{Endpoint, Reporter, ToolError, offsets};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
@@ -180,10 +180,9 @@ impl Planner<'_> {
         if index == self.guards.len() {
             self.guards.push(target.target(self.endpoint, &self.plan.params, self.reporter));
         }
-        let mut buffers = EncodeBuffers::default();
         let recorded = recorded_partition(errors, &target.info)?;
         let mut record = payload.to_record(None);
-        admit(&mut self.guards[index], &mut record, errors, &mut buffers)?;
+        admit(&mut self.guards[index], &mut record, errors)?;
         // Where other producers put the key.
         let placed = record.partition;
         record.partition = recorded.or(placed);

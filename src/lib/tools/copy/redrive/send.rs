@@ -16,7 +16,7 @@ use crate::records::text::count_of;
 use crate::tools::copy::delivery::send;
 use crate::tools::read::source::Ranges;
 use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, is_fenced, replicas_of};
-use crate::tools::write::target::{EncodeBuffers, Target};
+use crate::tools::write::target::Target;
 use crate::tools::{CancellationToken, Endpoint, Reporter, Silent, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition};
 
@@ -126,6 +126,7 @@ impl Run<'_> {
         for destination in &plan.targets {
             // The plan has reported what the guards find.
             let mut target = destination.target(endpoint, &plan.params, &Silent);
+            target.allow_plain();
             target.attach(self.job.producer())?;
             target.writer().pin(destination.info.id);
             self.targets.push(target);
@@ -207,10 +208,9 @@ impl Run<'_> {
         let partition =
             recorded_partition(&errors, &self.plan.targets[index].info).map_err(failed)?;
         let payload = self.originals.contents(record, &errors)?.payload(record).map_err(failed)?;
-        let mut buffers = EncodeBuffers::default();
         let mut new = payload.to_record(partition);
         let target = &mut self.targets[index];
-        admit(target, &mut new, &errors, &mut buffers).map_err(failed)?;
+        admit(target, &mut new, &errors).map_err(failed)?;
         send(&mut self.job, target.writer(), &new, (tp, record), 0)
     }
 

@@ -10,7 +10,7 @@
 //! | Two source partitions have the key, so its order is unknown | `split_keys` |
 //! | The schema id means another schema in the target's registry | `schema_ids`, `fingerprint` |
 //! | The record would redefine a schema in `_schemas` | `schemas_topic` |
-//! | Consumers expect a schema that the record lacks | `subjects` |
+//! | Consumers expect a schema that the record lacks | `subjects`, `recent` |
 //!
 //! A guard sends its requests when the first record needs them, and none for later records.
 
@@ -19,6 +19,7 @@ mod expiry;
 mod fingerprint;
 mod key_sample;
 mod placement;
+mod recent;
 mod schema_ids;
 mod schemas_topic;
 mod split_keys;
@@ -61,6 +62,8 @@ pub struct Target<'a> {
     /// Set for a registry's topic, unless the records come from a topic that was checked as a whole.
     schemas_topic: Option<SchemasTopicCheck>,
     encoder: Option<SubjectEncoder>,
+    /// Whether the next value is the first, which shows whether the records are plain JSON.
+    checks_plain: bool,
 }
 
 /// What a route knows about its records, and what the user has allowed.
@@ -82,7 +85,10 @@ pub struct TargetRules<'a> {
     pub schema_ids: Option<SchemaIdCheck<'a>>,
     /// Set for a dump, whose lines may have the fingerprints of their schemas.
     pub fingerprints: Option<Arc<SchemaFingerprints>>,
-    /// Set if [`Target::encode`] is to apply the topic's subjects.
+    /// Whether the user has left open how to write keys, and values. They must then have schema ids
+    /// if the topic's records do.
+    pub unspecified_schemas: [bool; 2],
+    /// Set if [`Target::encode`] is to apply the topic's subjects to those parts.
     pub subjects: Option<Subjects>,
 }
 
@@ -121,7 +127,9 @@ impl<'a> Target<'a> {
             placement: KeyPlacement::new(&rules),
             split_keys: SplitKeyCheck::new(&rules),
             schemas_topic: checks_schemas.then(SchemasTopicCheck::default),
-            encoder: subjects.map(|subjects| SubjectEncoder::start(subjects, &name)),
+            encoder: subjects
+                .map(|subjects| SubjectEncoder::start(subjects, rules.unspecified_schemas, &name)),
+            checks_plain: !rules.allows_loss,
             topic: Topic::new(endpoint, name, reporter),
             rules,
         }
@@ -202,8 +210,8 @@ impl<'a> Target<'a> {
         Ok(serializer.and_then(|serializer| serializer.schema()))
     }
 
-    /// Encodes a key or value that has no schema id with the topic's subject, if the registry has
-    /// one. Returns whether the record has changed. Call it before [`Target::admit`].
+    /// Encodes a key or value that has no schema id with the topic's subject, if the topic is empty
+    /// or its last records have ids. Call it before [`Target::admit`].
     ///
     /// Fails with [`RecordRejected`](crate::tools::ToolErrorKind::RecordRejected) if only this
     /// record does not match the schema.
@@ -212,11 +220,16 @@ impl<'a> Target<'a> {
         &mut self,
         record: &mut NewRecord<'r>,
         buffers: &'r mut EncodeBuffers,
-    ) -> Result<bool, ToolError> {
+    ) -> Result<(), ToolError> {
         match &mut self.encoder {
             Some(encoder) => encoder.encode(&self.topic, record, buffers),
-            None => Ok(false),
+            None => Ok(()),
         }
+    }
+
+    /// Admits plain JSON from now on, whatever the topic's last records are.
+    pub(in crate::tools) fn allow_plain(&mut self) {
+        self.checks_plain = false;
     }
 
     /// Shows the guards a record that [`Target::admit`] will get later. They can then judge a dump
@@ -240,6 +253,12 @@ impl<'a> Target<'a> {
         record: &mut NewRecord<'_>,
         origin: Origin<'_>,
     ) -> Result<(), ToolError> {
+        if self.checks_plain && record.value.is_some() {
+            if !self.topic.is_new {
+                subjects::check_plain(&self.topic, &self.rules, record)?;
+            }
+            self.checks_plain = false;
+        }
         if let Some(time) = record.timestamp {
             self.expiry.check(&mut self.topic, &self.rules, time)?;
         }

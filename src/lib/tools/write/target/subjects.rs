@@ -1,42 +1,35 @@
-//! Encodes plain keys and values for a topic that has a subject in the registry, because its
-//! consumers would fail on text.
+//! Keeps plain keys and values out of a topic whose consumers expect schema ids.
+//!
+//! New input is encoded with the topic's subject, but only if the topic is empty or its last
+//! records have ids: a subject alone may just describe plain JSON. Records that were stored before
+//! keep their bytes, so [`check_plain`] can only refuse them.
 
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use super::key_sample::{stored_ranges, tails, visit_records};
-use super::schema_ids::{id_header, schema_id};
+use super::TargetRules;
+use super::recent::RecentParts;
+use super::schema_ids::id_header;
 use super::topic::Topic;
-use crate::client::{ClientError, Header, NewRecord};
+use crate::client::{Header, NewRecord};
 use crate::registry::serdes::{RecordPart, Serializer, WriterSchema};
 use crate::registry::{RegistryClient, RegistryError, SubjectVersion, Version};
 use crate::schema::{Scalars, SchemaType};
-use crate::tools::{ToolError, ToolErrorKind};
+use crate::tools::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::TopicName;
 
 /// Limits a registry request that most runs could do without.
 pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many offsets at the end of a partition are searched for a record with a schema id.
-const RECENT_OFFSETS: i64 = 16;
+/// Limits the reads of [`check_plain`], so that an unresponsive broker cannot hold up a producer.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Where to look for the subjects `TOPIC-key` and `TOPIC-value`.
 #[derive(Clone, Debug)]
 pub struct Subjects {
     /// The registry of the topic's cluster.
     pub registry: RegistryClient,
-    /// Whether to encode keys. It is false if the user has said how to write them.
-    pub encodes_keys: bool,
-    /// Likewise for values.
-    pub encodes_values: bool,
     /// How the values spell numbers and booleans.
     pub scalars: Scalars,
-}
-
-impl Subjects {
-    /// Encodes both keys and values, from JSON.
-    pub fn new(registry: RegistryClient) -> Subjects {
-        Subjects { registry, encodes_keys: true, encodes_values: true, scalars: Scalars::Typed }
-    }
 }
 
 /// Holds the encoded key and value of one record at a time.
@@ -57,16 +50,17 @@ enum Lookup {
     Plain,
 }
 
-/// A stored key or value, and its schema id header.
-type StoredPart = (Vec<u8>, Option<Vec<u8>>);
-
 impl SubjectEncoder {
     /// Starts to look up the subject of values in the background. Most topics have no keys or plain
     /// ones, so that subject waits for the first key.
-    pub fn start(subjects: Subjects, topic: &TopicName) -> SubjectEncoder {
-        let key = if subjects.encodes_keys { Lookup::NotStarted } else { Lookup::Plain };
+    pub fn start(
+        subjects: Subjects,
+        [encodes_keys, encodes_values]: [bool; 2],
+        topic: &TopicName,
+    ) -> SubjectEncoder {
+        let key = if encodes_keys { Lookup::NotStarted } else { Lookup::Plain };
         let mut value = Lookup::Plain;
-        if subjects.encodes_values {
+        if encodes_values {
             let registry = subjects.registry.clone();
             let subject = RecordPart::Value.subject(topic.as_str());
             let thread = std::thread::Builder::new().spawn(move || latest(&registry, &subject));
@@ -80,8 +74,7 @@ impl SubjectEncoder {
         topic: &Topic<'_>,
         record: &mut NewRecord<'r>,
         EncodeBuffers([key_buffer, value_buffer]): &'r mut EncodeBuffers,
-    ) -> Result<bool, ToolError> {
-        let mut has_changed = false;
+    ) -> Result<(), ToolError> {
         for (part, bytes, buffer, scalars) in [
             (RecordPart::Key, &mut record.key, key_buffer, Scalars::Typed),
             (RecordPart::Value, &mut record.value, value_buffer, self.subjects.scalars),
@@ -100,9 +93,8 @@ impl SubjectEncoder {
                 return Err(ToolError::new(ToolErrorKind::RecordRejected, message).hint(raw(part)));
             }
             *bytes = Some(buffer);
-            has_changed = true;
         }
-        Ok(has_changed)
+        Ok(())
     }
 
     /// Returns the serializer for a part, unless it is written as it is.
@@ -138,16 +130,26 @@ fn resolve(
         Lookup::Started(thread) => thread.join().ok(),
         Lookup::NotStarted | Lookup::Found(_) | Lookup::Plain => None,
     };
-    let version = match found.unwrap_or_else(|| latest(registry, &subject)) {
-        Ok(version) => version,
-        Err(error) if error.is_not_found() => return Ok(None),
+    let version = found.unwrap_or_else(|| latest(registry, &subject));
+    if version.as_ref().is_err_and(RegistryError::is_not_found) {
+        return Ok(None);
+    }
+    let recent =
+        topic.endpoint.wait(RecentParts::read(topic.endpoint.client, &topic.name, part))?;
+    if recent.as_ref().is_some_and(|recent| recent.count > 0 && !recent.have_ids()) {
+        return Ok(None);
+    }
+    let (version, recent) = match (version, recent) {
+        (Ok(version), Some(recent)) => (version, recent),
+        (Ok(_), None) => {
+            let error =
+                unusable(&"cannot read the topic to see whether its records have schema ids");
+            return Err(error.hint(encode_or_raw(part)));
+        }
+        (Err(error), Some(recent)) if recent.have_ids() => return Err(unusable(&error)),
         // A registry that is down must not stop the producers of topics that do not use it.
-        Err(error) => {
-            let recent = recent_part(topic, part)?;
-            if recent.as_ref().is_some_and(has_id) {
-                return Err(unusable(&error));
-            }
-            if recent.is_none() && part == RecordPart::Value {
+        (Err(error), _) => {
+            if part == RecordPart::Value {
                 let warning = format!("cannot tell whether subject '{subject}' exists: {error}");
                 topic.reporter.warn(&format!("{warning}; writing values as they are"));
             }
@@ -155,15 +157,10 @@ fn resolve(
         }
     };
 
-    // An encoded key would be another key, and would neither replace nor delete a stored one.
-    if part == RecordPart::Key && recent_part(topic, part)?.is_some_and(|key| !has_id(&key)) {
-        return Ok(None);
-    }
-
     let mut selector = format!("{subject}:{}", version.version);
     // Only the records show which message of a Protobuf schema the topic has.
     if version.text.schema_type == SchemaType::Protobuf
-        && let Some((bytes, header)) = recent_part(topic, part)?
+        && let Some((bytes, header)) = recent.with_id
         && let Some(writer) = WriterSchema::find(registry, &subject, &bytes, header.as_deref())
     {
         selector = writer.selector(Some(&selector));
@@ -174,29 +171,48 @@ fn resolve(
     Ok(Some(serializer))
 }
 
-fn has_id((bytes, header): &StoredPart) -> bool {
-    header.is_some() || schema_id(Some(bytes), None).is_some()
+/// Fails if a part of the record is plain JSON, and the topic's last records have schema ids.
+#[cold]
+pub(super) fn check_plain(
+    topic: &Topic<'_>,
+    rules: &TargetRules<'_>,
+    record: &NewRecord<'_>,
+) -> Result<(), ToolError> {
+    for (part, bytes) in [(RecordPart::Value, record.value), (RecordPart::Key, record.key)] {
+        let is_json = matches!(bytes.map(<[u8]>::trim_ascii_start), Some([b'{' | b'[', ..]));
+        if !is_json
+            || !rules.unspecified_schemas[part as usize]
+            || id_header(record.headers, part).is_some()
+        {
+            continue;
+        }
+        let recent_in = |endpoint: Endpoint<'_>, name: &TopicName| {
+            let read = RecentParts::read(endpoint.client, name, part);
+            let read = endpoint.wait(async { tokio::time::timeout(CHECK_TIMEOUT, read).await });
+            read.ok().and_then(Result::ok).flatten().unwrap_or_default()
+        };
+        if !recent_in(topic.endpoint, &topic.name).have_ids() {
+            continue;
+        }
+        // The copy of a topic that has both kinds of records has both too.
+        if let Some((from, source)) = &rules.source
+            && recent_in(*from, source).with_id.is_some()
+        {
+            continue;
+        }
+        let message = format!(
+            "the {part}s of topic '{}' have schema ids, so its consumers would fail on plain JSON",
+            topic.name
+        );
+        return Err(
+            ToolError::new(ToolErrorKind::SchemaConflict, message).hint(encode_or_raw(part))
+        );
+    }
+    Ok(())
 }
 
 fn latest(registry: &RegistryClient, subject: &str) -> Result<SubjectVersion, RegistryError> {
     registry.clone().with_read_timeout(LOOKUP_TIMEOUT).version(subject, Version::Latest)
-}
-
-/// Returns a part of one of the topic's last records.
-fn recent_part(topic: &Topic<'_>, part: RecordPart) -> Result<Option<StoredPart>, ClientError> {
-    let mut ranges = tails(&stored_ranges(topic.endpoint, &topic.name)?, RECENT_OFFSETS);
-    ranges = ranges.pop_first().into_iter().collect();
-    let mut recent = None;
-    visit_records(topic.endpoint, ranges, &mut |_, record| {
-        if record.value.is_none() {
-            return;
-        }
-        let headers: Vec<Header<'_>> = record.headers.collect();
-        let bytes = if part == RecordPart::Key { record.key } else { record.value };
-        let header = id_header(&headers, part).map(<[u8]>::to_vec);
-        recent = bytes.map(|bytes| (bytes.to_vec(), header));
-    })?;
-    Ok(recent)
 }
 
 /// Returns whether a part has a schema id or a GUID. JSON never starts with their magic bytes.
@@ -207,4 +223,8 @@ fn names_schema(bytes: &[u8], headers: &[Header<'_>], part: RecordPart) -> bool 
 
 fn raw(part: RecordPart) -> String {
     format!("to write {part}s as they are, pass --{part}-schema raw")
+}
+
+fn encode_or_raw(part: RecordPart) -> String {
+    format!("to encode {part}s, pass --{part}-schema SUBJECT and name the registry; {}", raw(part))
 }

@@ -34,7 +34,8 @@ pub struct CopyArgs {
     pub map: Option<String>,
     /// Encode values with this schema
     ///
-    /// A file, or a subject of the target's registry, as for 'klog produce'.
+    /// A file, or a subject of the target's registry, as for 'klog produce'. 'raw' copies plain
+    /// JSON even into a topic whose records have schema ids.
     #[arg(long, value_name = "SCHEMA", conflicts_with = "no_records", hide_short_help = true)]
     pub value_schema: Option<String>,
     /// Encode keys with this schema

@@ -76,7 +76,7 @@ impl Deletions {
             resumes: plan.resumes,
         };
         if plan.resumes {
-            let read = deletions.read_keys(clusters.target(), args);
+            let read = deletions.read_keys(plan, clusters.target(), args);
             read.context(format!("cannot read the keys that '{}' already has", args.to))?;
         }
         Ok(Some(deletions))
@@ -148,7 +148,13 @@ impl Deletions {
         self.keys.hasher().hash_one(record.key) as u32
     }
 
-    fn read_keys(&mut self, target: &Session, args: &CopyArgs) -> anyhow::Result<()> {
+    /// Notes the keys whose last record is a value from an earlier run, not from another writer.
+    fn read_keys(
+        &mut self,
+        plan: &CopyPlan<'_>,
+        target: &Session,
+        args: &CopyArgs,
+    ) -> anyhow::Result<()> {
         let tps = target.partitions(&args.to, None)?;
         let endpoint = target.endpoint();
         let all = OffsetRange { from: None, to: None };
@@ -157,10 +163,11 @@ impl Deletions {
         let isolation = target.client.config().consumer.isolation;
         Ok(read_records(endpoint, ranges, isolation, &target.out, &mut |_, record| {
             let hash = self.keys.hasher().hash_one(record.key.unwrap_or_default());
-            match record.value {
-                Some(_) => self.keys.insert(hash, CopiedKey::default()),
-                None => self.keys.remove(&hash),
-            };
+            if record.value.is_some() && plan.has_written(record) {
+                self.keys.insert(hash, CopiedKey::default());
+            } else {
+                self.keys.remove(&hash);
+            }
             Ok(())
         })?)
     }

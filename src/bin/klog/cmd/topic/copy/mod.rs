@@ -34,9 +34,8 @@ use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{count_of, format_size};
 use crate::output::{Output, Unit};
 use crate::process::signals;
-use crate::session::{self, registry};
+use crate::session;
 use klog::internal::tools::write::job::Totals;
-use klog::internal::tools::write::target::Subjects;
 
 pub fn command() -> Subcommand {
     Subcommand::new("copy", "Copy or transform a topic, also to another cluster", run)
@@ -79,8 +78,7 @@ pub fn command() -> Subcommand {
 
 fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    // Only a part without any schema flag gets the schema of the target's subject.
-    let encodes = [args.key_schema.is_none(), args.value_schema.is_none()];
+    let unspecified_schemas = [args.key_schema.is_none(), args.value_schema.is_none()];
     args.key_schema.take_if(|schema| schema == RAW);
     args.value_schema.take_if(|schema| schema == RAW);
     args.to = args.to_topic.take().unwrap_or_else(|| args.from.clone());
@@ -107,7 +105,6 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut filter = transform::parse_filter(&args, ctx)?;
     check_range(&args, &filter)?;
     let registries = Registries::find(&args, ctx, target_ctx.as_ref())?;
-    let subjects = find_subjects(&args, encodes, target_ctx.as_ref().unwrap_or(ctx))?;
 
     let clusters = Clusters::connect(&args, ctx, target_ctx.as_ref())?;
     let timeout = if args.follow && !out.dry_run { Duration::MAX } else { Duration::ZERO };
@@ -133,7 +130,7 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         follows: args.follow,
         allows_loss: args.safety.allow_loss,
         names_partitioner: ctx.connection.property("partitioner").is_some(),
-        subjects: subjects.as_ref(),
+        unspecified_schemas,
         schema_ids: registries.schema_ids,
         timeout: args.safety.wait.timeout(),
     };
@@ -211,21 +208,6 @@ fn start<'a>(
     }
     let total = plan.start(&mut copier, &target).map_err(explain)?;
     Ok((copier, total))
-}
-
-/// Returns how to encode records for the subjects of the target, if its registry is known.
-fn find_subjects(
-    args: &CopyArgs,
-    [encodes_keys, encodes_values]: [bool; 2],
-    target_ctx: &Context,
-) -> anyhow::Result<Option<Subjects>> {
-    if args.keep_schema_ids || args.no_records {
-        return Ok(None);
-    }
-    let url =
-        if args.to_cluster.is_some() { &args.to_registry } else { &args.filter.pipeline.registry };
-    let subjects = registry::find(target_ctx, url.as_deref())?.map(Subjects::new);
-    Ok(subjects.map(|subjects| Subjects { encodes_keys, encodes_values, ..subjects }))
 }
 
 fn check_range(args: &CopyArgs, filter: &Filter) -> Result<(), Failure> {

@@ -1,0 +1,88 @@
+//! Reads a topic's last records, which show whether its consumers expect schema ids.
+
+use super::key_sample::tails;
+use super::schema_ids::{id_header, schema_id};
+use super::topic::unless_refused;
+use crate::client::{Client, ClientError, Consumer, Header, Isolation};
+use crate::registry::serdes::RecordPart;
+use crate::tools::ToolError;
+use crate::tools::offsets::Watermarks;
+use crate::tools::read::blocking::for_each_before;
+use crate::tools::read::source::{Ranges, Source};
+use crate::tools::reporter::Silent;
+use crate::types::TopicName;
+
+/// How many offsets are read from the end of how many partitions.
+const RECENT_OFFSETS: i64 = 16;
+const RECENT_PARTITIONS: usize = 4;
+
+/// The keys or the values of a topic's last records, except for tombstones.
+#[derive(Default)]
+pub(super) struct RecentParts {
+    pub count: usize,
+    ids_count: usize,
+    /// The last one that has a schema id, and its schema id header.
+    pub with_id: Option<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+impl RecentParts {
+    /// Returns `None` if the client may not read the topic.
+    pub async fn read(
+        client: &Client,
+        name: &TopicName,
+        part: RecordPart,
+    ) -> Result<Option<RecentParts>, ClientError> {
+        let mut recent = RecentParts::default();
+        let added = recent.add(client, name, part).await;
+        let Err(error) = added else { return Ok(Some(recent)) };
+        match error.client_error() {
+            Some(error) => unless_refused(Err(error.duplicate())),
+            None => Ok(None),
+        }
+    }
+
+    /// Goes by the majority, because one stray record must not change how a topic is written.
+    pub fn have_ids(&self) -> bool {
+        self.ids_count * 2 > self.count
+    }
+
+    async fn add(
+        &mut self,
+        client: &Client,
+        name: &TopicName,
+        part: RecordPart,
+    ) -> Result<(), ToolError> {
+        // An open transaction must not make the topic look empty.
+        let isolation = Isolation::ReadUncommitted;
+        let info = client.topic(name, false).await?;
+        let with_leader = info.partitions.iter().filter(|partition| !partition.is_leaderless());
+        let tps = Vec::from_iter(with_leader.map(|partition| info.tp(partition)));
+        let watermarks = Watermarks::fetch(&client.admin(), &tps, isolation).await?;
+        let stored = tps.into_iter().filter_map(|tp| {
+            let (start, end) = watermarks.of(&tp)?;
+            (start < end).then_some((tp, start..end))
+        });
+        let stored: Ranges = stored.take(RECENT_PARTITIONS).collect();
+        if stored.is_empty() {
+            return Ok(());
+        }
+
+        let mut source = Source::new(Consumer::with_isolation(client, isolation), &Silent);
+        source.read(tails(&stored, RECENT_OFFSETS)).await?;
+        while let Some((fetched, end)) = source.next_existing().await? {
+            for_each_before::<ClientError>(&fetched, end, |record| {
+                let bytes = if part == RecordPart::Key { record.key } else { record.value };
+                let Some(bytes) = record.value.and(bytes) else { return Ok(()) };
+                let headers: Vec<Header<'_>> = record.headers.collect();
+                let header = id_header(&headers, part);
+                self.count += 1;
+                if header.is_some() || schema_id(Some(bytes), None).is_some() {
+                    self.ids_count += 1;
+                    self.with_id = Some((bytes.to_vec(), header.map(<[u8]>::to_vec)));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+}
