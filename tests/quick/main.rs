@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 mod console;
 mod demo;
+mod expressions;
 mod hazards;
 #[cfg(target_os = "linux")]
 mod power_loss;

@@ -25,5 +25,5 @@ pub use crate::records::{ToolError, ToolErrorKind};
 pub use cancellation::{CancellationToken, Ready};
 pub use endpoint::Endpoint;
 pub use reporter::Reporter;
-pub(crate) use reporter::Silent;
+pub use reporter::Silent;
 pub use status::{Lag, Metric, Side, Status};

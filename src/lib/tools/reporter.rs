@@ -46,7 +46,7 @@ pub trait Reporter: Sync {
 }
 
 /// Drops all diagnostics.
-pub(crate) struct Silent;
+pub struct Silent;
 
 impl Reporter for Silent {
     fn warn(&self, _: &str) {}

@@ -41,7 +41,6 @@ fn a_near_miss_is_an_error_before_anything_is_printed_committed_or_written() {
             (".value.stauts", "status"),
             (".value.Status", "status"),
             (".value.user.e_mail", "email"),
-            (".value.email", ".value.user.email"),
         ] {
             let words = route.replace('@', code);
             let output = run_words(&node, &words, ORDERS)
@@ -60,7 +59,9 @@ fn a_field_that_is_merely_absent_or_has_a_question_mark_is_no_error() {
     let node = node_with_orders();
     for route in ROUTES.iter().filter(|route| !route.contains("--share")) {
         // Only the last record has `rate`, and an earlier one has `date`.
-        for code in [".value.coupon.id", ".value.stauts?", ".value.rate"] {
+        for code in
+            [".value.coupon.id", ".value.stauts?", ".value.rate", ".value.email", ".value.gate"]
+        {
             ok_words(&node, &route.replace('@', code), ORDERS);
         }
     }

@@ -69,16 +69,25 @@ fn masking_copy_keeps_its_dead_letters_in_the_source_cluster() {
 }
 
 #[test]
-fn dead_letter_in_the_target_cluster_is_redriven_only_in_the_source() {
+fn filtering_copy_keeps_its_dead_letters_in_the_source_cluster() {
     let from = Node::start();
     let to = Node::start();
     fill(&from);
     ok_words(&to, "topic create dlt -p 1", "");
     let copy = format!("topic copy t --to {} --where .value.n>0 --dead-letter dlt", to.address());
+    run_words(&from, &copy, "").assert_failure(1, &["source cluster", "dlt"]);
+    ok_words(&from, "topic create dlt -p 1", "");
     ok_words(&from, &copy, "");
-    run_words(&to, "topic redrive dlt -y", "").assert_failure(1, &["original topic is in cluster"]);
-
-    ok_words(&to, &format!("topic copy dlt --to {} --keep-schema-ids", from.address()), "");
+    assert_eq!(ok_words(&to, "consume dlt -e", ""), "");
     ok_words(&from, "topic redrive dlt -y", "");
     assert_eq!(ok_words(&from, "consume t -e -o 3", ""), "secret\n");
+}
+
+/// Release 0.3.0 wrote such dead letters.
+#[test]
+fn dead_letter_from_another_cluster_is_not_redriven() {
+    let node = Node::start();
+    fill(&node);
+    ok_words(&node, "produce dlt -H __klog.errors.topic=t -H __klog.errors.cluster=other", "a\n");
+    run_words(&node, "topic redrive dlt -y", "").assert_failure(1, &["topic is in cluster other"]);
 }

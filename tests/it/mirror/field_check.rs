@@ -60,7 +60,7 @@ fn copy_creates_nothing_if_a_name_is_misspelled() {
         ("del(.headers.@)", "token", "tokne"),
         (r#".headers|=map(select(.name|IN("@")|not))"#, "token", "tokn"),
         (r#"(.headers[]|select(.name=="@").value)="x""#, "token", "TOKEN"),
-        (r#".value.@="x""#, "cards", "card"),
+        (r#".value.@="x""#, "cards", "crads"),
     ];
     for (code, right, wrong) in cases {
         let copy = |name| format!("topic copy t c --map {}", code.replace('@', name));
@@ -74,7 +74,7 @@ fn copy_creates_nothing_if_a_name_is_misspelled() {
     }
     assert_eq!(ok_words(&node, "topic list --no-headers", ""), topics);
     let keys = run_words(&node, "topic copy t c --map del(.value.logins.example)", "");
-    assert!(keys.code == 0 && !keys.stderr.contains("SECRET"), "{keys:?}");
+    assert!(keys.code == 1 && !keys.stderr.contains("SECRET"), "{keys:?}");
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn copy_accepts_new_optional_and_unselected_fields() {
         r#"select(all(.headers[];.name!="other"))"#,
         r#"del(.value.email) --where .key=="b""#,
         ".value.uid=.value.id",
-        "del(.value.address)",
+        "del(.value.address?)",
     ];
     for (case, flags) in accepted.iter().enumerate() {
         ok_words(&node, &format!("topic copy t c{case} --map {flags}"), "");
@@ -127,20 +127,20 @@ fn assignment_is_refused_if_a_record_has_a_similar_name() {
 }
 
 #[test]
-fn assignment_is_refused_if_a_record_has_the_field_in_another_object() {
+fn assignment_adds_a_field_that_another_object_has() {
     let node = node_with_users();
-    let cases = [
-        (".value.phone=null", "correct the path"),
-        (".value.number=null", "correct the path"),
-        (".value.user.email=null", "correct the path"),
-        (".value.payload.email=null", ".value.email is there"),
-        (".value+={phone:null}", "correct the path"),
-        (".value*={user:{phoen:null}}", "nearest: phone"),
+    let codes = [
+        ".value.phone=null",
+        ".value.number=null",
+        ".value.user.email=null",
+        ".value.payload.email=null",
+        ".value+={phone:null}",
     ];
-    for (code, cause) in cases {
-        run_words(&node, &format!("topic copy t c --map {code}"), "").assert_failure(1, &[cause]);
+    for (case, code) in codes.iter().enumerate() {
+        ok_words(&node, &format!("topic copy t c{case} --map {code}"), "");
     }
-    assert_eq!(ok_words(&node, "topic list --no-headers", "").lines().count(), 1);
+    run_words(&node, "topic copy t c --map .value*={user:{phoen:null}}", "")
+        .assert_failure(1, &["nearest: phone"]);
     // The first record has no item that could have the field.
     let input = "{\"id\":1,\"a\":[]}\n{\"id\":2,\"a\":[{\"id\":3}]}\n";
     ok_words(&node, "produce p --map .value.a[].id=0", input);
@@ -223,12 +223,12 @@ fn follow_on_an_empty_source_checks_the_first_record() {
     ok_words(&node, "produce t -K = -Z", "a=\n");
     until_holds(&node, "c -Z", "NULL\n");
     ok_words(&node, "produce t", "{\"email\":\"a\"}\n");
-    follower.assert_exit(1, ".value.emial is not in the record at t-0, offset 1");
+    follower.assert_exit(1, "would not mask the record at t-0, offset 1");
     assert_eq!(ok_words(&node, "consume c -e -Z", ""), "NULL\n");
 }
 
 #[test]
-fn resumed_copy_is_checked_and_may_add_a_question_mark() {
+fn mask_of_a_copy_that_has_passed_no_record_is_checked_and_may_add_a_question_mark() {
     let node = Node::start();
     let copy = |code| run_words(&node, &format!("topic copy t c --txn id --map {code}"), "");
     ok_words(&node, "topic create t -p 1", "");

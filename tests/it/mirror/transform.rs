@@ -366,7 +366,7 @@ fn progress_between_clusters_is_in_the_target_and_refuses_another_expression() {
         command.args(["-b", from.address(), "--to", to.address()]).env("SALT", salt);
         CommandOutput::from_output(&command.output().unwrap())
     };
-    let map = ".key = env.SALT";
+    let map = ".key = (env | .SALT)";
     for numbers in [1..=3, 4..=6] {
         ok_words(&from, "produce t", &lines(numbers));
         copy(map, "s").assert_success();

@@ -7,7 +7,7 @@ use klog::internal::records::filter::RecordFilter;
 use klog::internal::registry::serdes::{Decoding, FileSelector};
 use klog::internal::schema::SchemaType;
 use klog::internal::tools::read::pipeline::{
-    Decodings, Expression, KeyFilter, Need, OnError, Pipeline, Sample, Selection,
+    Decodings, Expression, KeyFilter, Need, OnError, Pipeline, Progress, Sample, Selection,
 };
 use klog::internal::tools::read::survey;
 use klog::types::TopicName;
@@ -34,7 +34,7 @@ pub struct PipelineArgs {
     /// Its input has .key, .value, .headers, .topic, .partition, .offset and .timestamp, as in
     /// --where '.value.total > 10'. A record is selected if a result is neither false nor null, and
     /// it is never changed. If repeated, all must be true. A name that seems to be misspelled is an
-    /// error, unless a ? follows it.
+    /// error at the start of a first run, unless a ? follows it.
     #[arg(long = "where", value_name = "EXPR")]
     pub conditions: Vec<String>,
     /// Only records with exactly this key
@@ -161,13 +161,19 @@ impl PipelineArgs {
     }
 }
 
-/// Fails if the records of the topics show that a name in an expression is wrong.
+/// Fails if the records of the topics show a likely mistake in an expression, and this is the first
+/// run. `progress` is called only if that matters.
 pub fn check_names(
     pipeline: &Pipeline,
     session: &Session,
     topics: &[TopicName],
+    progress: impl FnOnce() -> Progress,
 ) -> Result<(), Failure> {
-    Ok(session.block_on(survey::check_names(&session.client, topics, pipeline, &session.out))?)
+    let survey = session.block_on(survey::sample(&session.client, topics, pipeline));
+    if survey.is_settled() {
+        return Ok(());
+    }
+    Ok(survey.judge(&survey::records_of(topics), progress(), &session.out)?)
 }
 
 /// Applies `--partitioner`, and returns the only partition of the topic that needs to be read.

@@ -121,7 +121,7 @@ codes! {
     JqFailed "jq_failed" "A jq expression failed";
     JqEditsRecord "jq_edits_record" "A filter tries to edit records";
     MapFailed "map_failed" "`--map` gave no valid record";
-    UnknownField "unknown_field" "An expression names a field that seems to be misspelled";
+    UnknownField "unknown_field" "An expression seems to misspell a field, or to compare it with the wrong type";
     NotMasked "not_masked" "A result still has data that its expression is meant to hide";
     ExecFailed "exec_failed" "A program failed or cannot be run";
     ReaderFailed "reader_failed" "The reader of stdout failed";

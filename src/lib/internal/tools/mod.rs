@@ -1,7 +1,7 @@
 //! The parts of `tools` that are used.
 
 pub use crate::tools::{
-    CancellationToken, Endpoint, Lag, Metric, Ready, Reporter, Side, Status, ToolError,
+    CancellationToken, Endpoint, Lag, Metric, Ready, Reporter, Side, Silent, Status, ToolError,
     ToolErrorKind,
 };
 

@@ -9,8 +9,8 @@ pub use crate::tools::read::{OwnedRecord, browse};
 pub mod pipeline {
     pub use crate::tools::read::pipeline::{
         Decodings, Expression, KeyFilter, Map, Need, Needs, Nesting, OnError, Pipeline,
-        PipelineError, PipelineErrorKind, Presentation, Problem, ProblemKind, Sample, Selected,
-        Selection, Worker,
+        PipelineError, PipelineErrorKind, Presentation, Problem, ProblemKind, Progress, Sample,
+        Selected, Selection, Survey, Worker,
     };
 }
 
@@ -46,7 +46,7 @@ pub mod scan {
 }
 
 pub mod survey {
-    pub use crate::tools::read::survey::check_names;
+    pub use crate::tools::read::survey::{group_progress, records_of, sample, share_progress};
 }
 
 pub mod time_range {

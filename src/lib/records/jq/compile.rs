@@ -15,7 +15,7 @@ use super::number::Number;
 use super::pattern::{Pattern, Search};
 use super::stack::StackBase;
 use super::syntax::{Term, TermId, items};
-use super::value::{Builtin, Value};
+use super::value::Value;
 
 static PRELUDE: LazyLock<Vec<Def>> = LazyLock::new(|| {
     jaq_core::load::parse(include_str!("prelude.jq"), |parser| parser.defs())
@@ -29,8 +29,6 @@ pub(super) type Substitutes = HashMap<TermId, Substitute>;
 /// What the compiler makes of a term instead.
 #[derive(Clone, Copy)]
 pub(super) enum Substitute {
-    /// Its outputs, or its input, first pass through a builtin.
-    Checked { check: Builtin, is_input: bool },
     /// An edit changes nothing, and a path leads nowhere.
     Omitted,
     /// Its first output, or null if it fails or has none.
@@ -409,10 +407,6 @@ impl Substitute {
                 )
         );
         match self {
-            Substitute::Checked { check, is_input } => {
-                let check = Expr::from(Computation::Builtin(check, Vec::new()));
-                if is_input { check.pipe(expr) } else { expr.pipe(check) }
-            }
             Substitute::Omitted if is_edit => Kind::Identity.into(),
             Substitute::Omitted => Kind::Empty.into(),
             Substitute::OrNull => {

@@ -45,7 +45,10 @@ pub(super) fn named(name: &str, arity: usize) -> Option<Builtin> {
             format(&input, &arguments[0], &TimeZone::system(), invalid)
         },
         ("strptime", 1) => |input, arguments| parse(&input, &arguments[0]),
-        ("_iso8601", 0) => |input, _| Ok(input.as_str().and_then(seconds_of).unwrap_or_default()),
+        ("_iso8601", 0) => |input, _| {
+            let time = input.as_str().and_then(since_epoch);
+            Ok(time.map(|time| time.as_secs_f64().into()).unwrap_or_default())
+        },
         _ => return None,
     })
 }
@@ -73,7 +76,7 @@ impl LocalTime {
 }
 
 /// Reads ISO 8601 with any fraction and offset. A date or time without an offset is in UTC.
-fn seconds_of<'a>(text: &str) -> Option<Value<'a>> {
+fn since_epoch(text: &str) -> Option<SignedDuration> {
     let pieces = Pieces::parse(text).ok()?;
     let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
     let offset = pieces.to_numeric_offset().unwrap_or(Offset::UTC);
@@ -82,23 +85,25 @@ fn seconds_of<'a>(text: &str) -> Option<Value<'a>> {
     if has_only_zone || text.contains(":60") {
         return None;
     }
-    let since_epoch = time.duration_since(EPOCH) - offset.duration_since(Offset::UTC);
-    Some(since_epoch.as_secs_f64().into())
+    Some(time.duration_since(EPOCH) - offset.duration_since(Offset::UTC))
 }
 
-/// Returns whether text starts like a date with a time.
+/// Returns whether text has the form of an RFC 3339 time, with seconds and an offset.
 #[inline]
 pub(super) fn is_like_time(text: &str) -> bool {
-    matches!(text.as_bytes(), [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b' ', ..])
+    let Some((date, time)) = text.as_bytes().split_at_checked(11) else { return false };
+    matches!(date, [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b't' | b' '])
+        && matches!(time, [_, _, b':', _, _, b':', ..])
+        && matches!(time, [.., b'Z' | b'z'] | [.., b'+' | b'-', _, _, b':', _, _])
 }
 
-/// Orders two times of one day that differ in form, such as `…:00.000Z` and `…:00Z`.
+/// Orders two RFC 3339 times. Returns `None` for other text.
 #[inline]
-pub(super) fn compare_forms(a: &str, b: &str) -> Option<Ordering> {
-    if a.len() == b.len() || !is_like_time(a) || !is_like_time(b) || a.get(..10) != b.get(..10) {
+pub(super) fn compare(a: &str, b: &str) -> Option<Ordering> {
+    if !is_like_time(a) || !is_like_time(b) {
         return None;
     }
-    seconds_of(a)?.as_f64()?.partial_cmp(&seconds_of(b)?.as_f64()?)
+    Some(since_epoch(a)?.cmp(&since_epoch(b)?))
 }
 
 fn break_down<'a>(value: &Value<'a>, zone: &TimeZone) -> Outcome<'a> {

@@ -1,13 +1,22 @@
-//! Fails a comparison whose field only looks like the other side, such as `"1" == 1`. jq says that
-//! they differ, so a filter would find nothing.
+//! Recognizes a field that only looks like the other side of a comparison, as in `"1" == 1`. jq says
+//! that they differ, so a filter would find nothing.
+
+use std::fmt;
 
 use super::syntax::{Term, literal_text};
-use super::value::exception::{Exception, Outcome};
-use super::value::{Builtin, Value};
+use super::usage::Step;
+use super::value::Value;
 use crate::schema::Decimal;
 
 /// The year 5138 in seconds, and 1973 in milliseconds.
 const SECONDS_MAX: f64 = 1e11;
+
+/// A field that is compared with something of a known type.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Expectation {
+    pub place: Vec<Step>,
+    pub expected: Expected,
+}
 
 /// What a field is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,55 +51,51 @@ impl Expected {
         is_pair(Expected::Number, Expected::Numeral) || is_pair(Expected::Boolean, Expected::Truth)
     }
 
-    /// Returns the filter that passes the field on, or fails.
-    pub fn check(self) -> Builtin {
+    pub fn is_met_by(self, field: &Value<'_>) -> bool {
         match self {
-            Expected::Number => |field, _| match field.as_str() {
-                Some(text) if Decimal::parse(text).is_some() => fail(
-                    "cannot compare %v with a number; convert the string with tonumber",
-                    &field,
-                ),
-                Some(_) | None => unless_binary(field),
-            },
-            Expected::Numeral => |field, _| match field {
-                Value::Number(_) => fail(
-                    "cannot compare %v with a string; remove the quotes, or use tostring",
-                    &field,
-                ),
-                _ => unless_binary(field),
-            },
-            Expected::Boolean => |field, _| match field.as_str() {
-                Some(text) if ["true", "false"].iter().any(|it| it.eq_ignore_ascii_case(text)) => {
-                    fail("cannot compare %v with a boolean; compare it with a string", &field)
-                }
-                Some(_) | None => Ok(field),
-            },
-            Expected::Truth => |field, _| match field {
-                Value::Bool(_) => {
-                    fail("cannot compare %v with a string; remove the quotes", &field)
-                }
-                _ => Ok(field),
-            },
-            Expected::Seconds => |field, _| match field.as_f64() {
-                Some(time) if time >= SECONDS_MAX => {
-                    fail("%v meets a time in seconds; divide milliseconds by 1000", &field)
-                }
-                Some(_) | None => Ok(field),
-            },
+            Expected::Number => matches!(field, Value::Number(_)),
+            Expected::Boolean => matches!(field, Value::Bool(_)),
+            Expected::Numeral | Expected::Truth => field.as_str().is_some_and(|it| !is_binary(it)),
+            Expected::Seconds => field.as_f64().is_some_and(|time| time < SECONDS_MAX),
         }
+    }
+
+    /// If the field only looks like what is expected, returns what it is, and a hint.
+    pub fn mismatch(self, field: &Value<'_>) -> Option<(&'static str, &'static str)> {
+        let is_truth =
+            |text: &str| ["true", "false"].iter().any(|it| it.eq_ignore_ascii_case(text));
+        Some(match (self, field) {
+            (Expected::Number | Expected::Numeral, Value::String(text)) if is_binary(text) => {
+                ("a binary number", "decode it with -s, as in -s key=int64")
+            }
+            (Expected::Number, Value::String(text)) if Decimal::parse(text).is_some() => {
+                ("a string", "convert it with tonumber")
+            }
+            (Expected::Boolean, Value::String(text)) if is_truth(text) => {
+                ("a string", "compare it with a string")
+            }
+            (Expected::Numeral, Value::Number(_)) => ("a number", "remove the quotes"),
+            (Expected::Truth, Value::Bool(_)) => ("a boolean", "remove the quotes"),
+            (Expected::Seconds, Value::Number(_)) if !self.is_met_by(field) => {
+                ("in milliseconds", "divide milliseconds by 1000")
+            }
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for Expected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Expected::Number => "a number",
+            Expected::Boolean => "a boolean",
+            Expected::Numeral | Expected::Truth => "a string",
+            Expected::Seconds => "a time in seconds",
+        })
     }
 }
 
 /// A small big-endian number is valid UTF-8.
-fn unless_binary(field: Value<'_>) -> Outcome<'_> {
-    match field.as_str() {
-        Some(text) if matches!(text.len(), 4 | 8) && text.starts_with('\0') => {
-            fail("%v is a binary number; decode it with -s, as in -s key=int64", &field)
-        }
-        Some(_) | None => Ok(field),
-    }
-}
-
-fn fail<'a>(template: &'static str, field: &Value<'a>) -> Outcome<'a> {
-    Err(Exception::fatal(template, &[field]))
+fn is_binary(text: &str) -> bool {
+    matches!(text.len(), 4 | 8) && text.starts_with('\0')
 }

@@ -1,63 +1,95 @@
-//! Refuses a result that still has data which its expression is meant to hide.
+//! Refuses a result that still has data which `del` or `hmac` is meant to hide.
 //!
 //! The evidence is in the result, so an expression that also drops or edits that data passes. No
 //! message quotes it.
 
+use std::collections::HashMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use memchr::memmem;
 
 use super::input::JqInput;
 use super::names::likeness::{as_member, is_plain};
-use super::names::{Miss, NameCheck};
+use super::names::{Miss, NameCheck, visit_at};
 use super::operators::equals;
 use super::text::Text;
-use super::usage::{Action, Usage};
+use super::usage::{Action, Mention, Step, Usage};
 use super::value::Value;
 use super::value::exception::{Exception, Flow};
+use super::write;
 
 /// A shorter string is too often equal to another field by chance, unless that is the key.
 const SECRET_BYTES_MIN: usize = 3;
-/// From this length, a string also counts within a key or a header, which may be encoded.
+/// From this length, a string also counts within another.
 const EMBEDDED_BYTES_MIN: usize = 6;
+const PSEUDONYM_BYTES: usize = 64;
 
 /// What an expression hides.
 pub(super) struct Mask {
     names: NameCheck,
-    /// If it edits within the value, all names that it edits.
-    names_in_value: Option<Vec<String>>,
+    /// The masked names in the value, also those with a `?`.
+    fields: Vec<Mention>,
 }
 
 /// What a mask may miss in one record.
 pub(super) struct Exposure<'a> {
     mask: &'a Mask,
     record: Value<'a>,
-    missed: Vec<(Miss<'a>, String)>,
-    /// Whether the value is text that seems to have fields.
+    missed: Vec<(Option<Miss<'a>>, String)>,
+    /// The masked names that have the same value in several places, with the count of each value.
+    repeated: Vec<(&'a str, HashMap<String, usize>)>,
+    /// Whether the value is text that seems to have a masked field.
     is_unparsed: bool,
 }
 
 impl Mask {
     pub fn of(usage: &Usage, names: &NameCheck) -> Mask {
-        let edited = usage.mentions.iter().filter(|it| it.action == Action::Changed);
-        let edited = Vec::from_iter(edited.map(|it| it.name.clone()));
-        Mask { names: names.clone(), names_in_value: usage.edits_within_value.then_some(edited) }
+        let is_in_value = |it: &&Mention| {
+            let may_be_value = it.parent[0].is_name("value") || it.parent[0] == Step::Descend;
+            it.action == Action::Masked && may_be_value && !it.parent.contains(&Step::FromJson)
+        };
+        let fields = usage.mentions.iter().filter(is_in_value).cloned().collect();
+        Mask { names: names.clone(), fields }
     }
 
     pub fn examine<'a>(&'a self, input: &'a JqInput<'_>) -> Exposure<'a> {
-        let missed =
-            if self.names.has_edits() { self.names.missed_by_edits(input) } else { Vec::new() };
-        let is_unparsed = self.names_in_value.is_some()
-            && input.unguarded().member("value").is_some_and(|value| self.hides_fields(&value));
-        Exposure { mask: self, record: input.unguarded(), missed, is_unparsed }
+        let record = input.unguarded();
+        let value = if self.fields.is_empty() { None } else { record.member("value") };
+        let value = value.unwrap_or_default();
+        let text = input.record().value.unwrap_or_default();
+        let mut repeated = Vec::new();
+        for Mention { parent, name, .. } in &self.fields {
+            // The search is cheaper than the walk.
+            if memmem::find_iter(text, name).nth(1).is_none() {
+                continue;
+            }
+            let counts = count_values(&value, name);
+            let mut masked = HashMap::new();
+            visit_at(&record, parent, &mut Vec::new(), &mut |object, _| {
+                let own = object.member(name).and_then(|own| telling_text(&own));
+                let own = own.and_then(|own| Some((*counts.get(&own)?, own)));
+                if let Some((count @ 2.., own)) = own {
+                    masked.insert(own, count);
+                }
+            });
+            if !masked.is_empty() {
+                repeated.push((name.as_str(), masked));
+            }
+        }
+        let missed = self.names.missed_by_masks(input);
+        Exposure { mask: self, record, missed, repeated, is_unparsed: self.hides_field(&value) }
     }
 
-    /// Returns whether a value is text with fields, which an edit of members does not see.
-    fn hides_fields(&self, value: &Value<'_>) -> bool {
-        let Some(text) = value.as_str() else { return false };
-        let start = text.trim_start_matches(['\u{feff}', ' ', '\t', '\r', '\n']);
-        let is_like_json =
-            start.starts_with('{') || start.starts_with("[\"") || text.contains("\":");
-        is_like_json || self.names_in_value.iter().flatten().any(|name| text.contains(name))
+    /// Returns whether a value is text with `name:`, `name=` or `"name"` for a masked name.
+    fn hides_field(&self, value: &Value<'_>) -> bool {
+        let Some(text) = value.as_str().map(str::to_lowercase) else { return false };
+        self.fields.iter().any(|field| {
+            text.match_indices(&field.name.to_lowercase()).any(|(at, name)| {
+                !text[..at].ends_with(char::is_alphanumeric)
+                    && text[at + name.len()..].starts_with([':', '=', '"', '\'', '\\', '>'])
+            })
+        })
     }
 }
 
@@ -65,16 +97,30 @@ impl<'a> Exposure<'a> {
     /// `hashed` has the strings that have gone through `hmac`.
     pub fn check(&self, result: &Value<'a>, hashed: &[Text<'a>], is_record: bool) -> Flow<'a> {
         let refuse = |message: &str| Err(Exception::Unmasked(message.into()));
-        if let Some((_, message)) = self.missed.iter().find(|(miss, _)| remains(miss, result)) {
-            return refuse(message);
+        for (miss, message) in &self.missed {
+            if miss.as_ref().is_none_or(|miss| remains(miss, result)) {
+                return refuse(message);
+            }
         }
-        if self.is_unparsed && result.any_part(None, &mut |_, part| self.mask.hides_fields(part)) {
+        if self.is_unparsed && result.any_part(None, &mut |_, part| self.mask.hides_field(part)) {
             return refuse("the value is not valid JSON, so its fields would stay as they are");
+        }
+        let is_record = is_record || result.is_record();
+        for (name, before) in &self.repeated {
+            let value = if is_record { result.member("value") } else { Some(result.clone()) };
+            let after = count_values(&value.unwrap_or_default(), name);
+            // If all of them remain, a condition has spared this record.
+            if after.iter().any(|(text, count)| before.get(text).is_some_and(|all| count < all)) {
+                return refuse(&format!(
+                    "another field {} has the same value; mask or delete that too",
+                    as_member(name)
+                ));
+            }
         }
         if hashed.is_empty() {
             return Ok(());
         }
-        match self.find_copy(result, hashed, is_record || result.is_record()) {
+        match self.find_copy(result, hashed, is_record) {
             Some(place) => refuse(&format!(
                 "a value that went through hmac is also in {place}; mask or delete that too"
             )),
@@ -94,8 +140,7 @@ impl<'a> Exposure<'a> {
             let is_label = matches!(member, "key" | "key_b64" | "headers");
             whole.any_part(Some(member), &mut |name, part| {
                 let name = name.unwrap_or_default();
-                let is_named_by =
-                    |secret: &Text<'a>| reveals(name.as_bytes(), secret, false, false);
+                let is_named_by = |secret: &Text<'a>| reveals(name.as_bytes(), secret, false);
                 if !is_plain(name) && hashed.iter().any(is_named_by) {
                     found = Some("the name of a field".to_owned());
                     return true;
@@ -110,7 +155,7 @@ impl<'a> Exposure<'a> {
                     name.ends_with("_b64").then(|| STANDARD.decode(&**text).ok()).flatten();
                 let bytes = decoded.as_deref().unwrap_or(text.as_bytes());
                 let is_copy = |secret: &Text<'a>| {
-                    reveals(bytes, secret, member.starts_with("key"), is_label)
+                    reveals(bytes, secret, member.starts_with("key"))
                         && !(secret.is(text) && (!is_record || self.had(name, text)))
                 };
                 let is_found = (member, name) != ("headers", "name") && hashed.iter().any(is_copy);
@@ -166,11 +211,44 @@ fn remains<'a>(miss: &Miss<'a>, result: &Value<'a>) -> bool {
             .any_part(None, &mut |name, part| name == Some(member) && equals(part, &miss.value))
 }
 
-fn reveals(field: &[u8], secret: &str, is_key: bool, is_label: bool) -> bool {
+/// Returns how often the members called `name` have each value, at any depth.
+fn count_values(value: &Value<'_>, name: &str) -> HashMap<String, usize> {
+    let mut counts = HashMap::new();
+    value.any_part(None, &mut |_, part| {
+        if let Some(text) = part.member(name).and_then(|member| telling_text(&member)) {
+            *counts.entry(text).or_default() += 1;
+        }
+        false
+    });
+    counts
+}
+
+/// Returns the text of a value, unless two fields are too often equal to it by chance.
+fn telling_text(value: &Value<'_>) -> Option<String> {
+    let text = match value {
+        Value::Null | Value::Bool(_) => return None,
+        Value::String(text) => text.to_string(),
+        Value::Number(_) | Value::Array(_) | Value::Object(_) => write::to_json(value).ok()?,
+    };
+    Some(text).filter(|text| text.len() >= SECRET_BYTES_MIN)
+}
+
+fn reveals(field: &[u8], secret: &str, is_key: bool) -> bool {
     let secret = secret.trim_ascii().as_bytes();
-    if is_label && secret.len() >= EMBEDDED_BYTES_MIN {
-        return field.windows(secret.len()).any(|part| part.eq_ignore_ascii_case(secret));
+    if field.trim_ascii().eq_ignore_ascii_case(secret) {
+        return secret.len() >= if is_key { 1 } else { SECRET_BYTES_MIN };
     }
-    let bytes_min = if is_key { 1 } else { SECRET_BYTES_MIN };
-    secret.len() >= bytes_min && field.trim_ascii().eq_ignore_ascii_case(secret)
+    // A pseudonym, or a longer number, has the digits of another by chance.
+    let is_pseudonym = field.len() == PSEUDONYM_BYTES && field.iter().all(u8::is_ascii_hexdigit);
+    let splits_number = |at: usize| {
+        let pair = field.get(at.saturating_sub(1)..=at);
+        matches!(pair, Some([b'0'..=b'9', b'0'..=b'9']))
+    };
+    secret.len() >= EMBEDDED_BYTES_MIN
+        && !is_pseudonym
+        && field.windows(secret.len()).enumerate().any(|(at, part)| {
+            part.eq_ignore_ascii_case(secret)
+                && !splits_number(at)
+                && !splits_number(at + secret.len())
+        })
 }

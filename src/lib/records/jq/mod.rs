@@ -42,7 +42,7 @@ use std::cell::RefCell;
 use std::fmt;
 use std::sync::Arc;
 
-use self::compile::{Substitute, Substitutes};
+use self::compile::Substitutes;
 pub use self::edit::{Edit, EditedRecord};
 use self::eval::Evaluator;
 use self::expr::Program;
@@ -55,7 +55,7 @@ use self::messages::Quoting;
 pub use self::names::{Doubt, NameCheck};
 use self::prefilter::Prefilter;
 use self::stack::StackBase;
-use self::usage::Usage;
+use self::usage::{Action, Usage};
 use self::value::exception::{Emit, Exception, Flow};
 use self::value::{Guard, ITEMS_MAX, Object, Value};
 use self::write::Style;
@@ -175,9 +175,7 @@ impl JqFilter {
 
     fn compile(code: &str, term: &syntax::Term<'_>, is_edit: bool) -> Result<JqFilter, String> {
         let mut usage = Usage::of(term);
-        let mut substitutes = Substitutes::from_iter(usage.expectations.iter().map(|it| {
-            (it.term, Substitute::Checked { check: it.expected.check(), is_input: it.is_input })
-        }));
+        let mut substitutes = Substitutes::new();
         let program = compile::compile(term, &substitutes)?;
         if let Some(mistake) = usage.mistake.take() {
             return Err(mistake);
@@ -208,8 +206,8 @@ impl JqFilter {
 
     /// Returns whether a result can be [`JqErrorKind::Unmasked`].
     pub fn is_mask(&self) -> bool {
-        let Compiled { code, names, usage, .. } = &*self.compiled;
-        names.has_edits() || usage.edits_within_value || code.contains("hmac")
+        let Compiled { code, usage, .. } = &*self.compiled;
+        usage.mentions.iter().any(|it| it.action == Action::Masked) || code.contains("hmac")
     }
 
     /// Returns the check of the expression's names. The caller must show it the records.
@@ -259,6 +257,11 @@ impl JqFilter {
         syntax::parse(code).is_ok_and(|term| Usage::of(&term).reads(member))
     }
 
+    /// Returns the environment variables that an expression names. An invalid one names none.
+    pub fn variables_of(code: &str) -> Vec<String> {
+        syntax::parse(code).map(|term| Usage::of(&term).variables).unwrap_or_default()
+    }
+
     /// Returns the results for a record. No results means that the record is filtered out.
     pub fn run(&self, input: &JqInput<'_>) -> Result<Vec<JqResult>, JqError> {
         let evaluator = Evaluator::new(&self.compiled.program);
@@ -278,7 +281,7 @@ impl JqFilter {
 
     /// Returns whether a result is neither `false` nor `null`. A string, array or object that is
     /// not the record or a part of it is [`JqErrorKind::Reshaped`], because its author expects an
-    /// edit.
+    /// edit, unless it is what a regular expression has found.
     pub fn selects(&self, input: &JqInput<'_>) -> Result<bool, JqError> {
         if let (Some(prefilter), Some(json)) = (&self.compiled.prefilter, input.embedded_value())
             && prefilter.rejects(json)
@@ -294,7 +297,8 @@ impl JqFilter {
             is_reshaped |= has_content && !operators::is_part_of(&result, &root);
             Ok(())
         })?;
-        if is_reshaped {
+        let Usage { searches, value_edits, .. } = &self.compiled.usage;
+        if is_reshaped && !(*searches && value_edits.is_empty()) {
             let message = "the result is not the record or a part of it".to_owned();
             return Err(JqError { kind: JqErrorKind::Reshaped, message });
         }

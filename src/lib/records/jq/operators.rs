@@ -101,22 +101,19 @@ pub(super) fn test<'a>(left: &Value<'a>, operator: Cmp, right: &Value<'a>) -> Ou
         Cmp::Gt => Ordering::is_gt,
         Cmp::Ge => Ordering::is_ge,
     };
-    let result = is_wanted(compare(left, right));
-    let template = match (left, right) {
+    let by_time = match (left, right) {
         // In jq every string is greater than every number, so a filter would select all or nothing.
         (Value::String(_), Value::Number(_)) | (Value::Number(_), Value::String(_))
             if !matches!(operator, Cmp::Eq | Cmp::Ne) =>
         {
-            "cannot order %v against %v; convert the string with tonumber, or a time with fromdate"
+            let template = "cannot order %v against %v; convert the string with tonumber, or a \
+                 time with fromdate";
+            return Err(Exception::fatal(template, &[left, right]));
         }
-        (Value::String(a), Value::String(b))
-            if dates::compare_forms(a, b).is_some_and(|by_time| is_wanted(by_time) != result) =>
-        {
-            "%v and %v compare differently as text than as times; convert both with fromdate"
-        }
-        _ => return Ok(result),
+        (Value::String(a), Value::String(b)) => dates::compare(a, b),
+        _ => None,
     };
-    Err(Exception::fatal(template, &[left, right]))
+    Ok(is_wanted(by_time.unwrap_or_else(|| compare(left, right))))
 }
 
 pub(super) fn equals(left: &Value<'_>, right: &Value<'_>) -> bool {

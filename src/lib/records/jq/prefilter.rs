@@ -45,7 +45,7 @@ fn required(expr: &Expr, depth: usize) -> Option<Vec<&str>> {
         _ if depth > DEPTH_MAX => None,
         Kind::Compute(Computation::Compare(left, Cmp::Eq, right)) => {
             let literal = if is_field(left) { right } else { left };
-            // The same time in another form is an error.
+            // The same time can have another form.
             let text = literal.literal_text().filter(|text| !super::dates::is_like_time(text))?;
             (is_field(left) || is_field(right)).then(|| vec![text])
         }

@@ -194,6 +194,7 @@ fn a_selection_must_not_reshape() {
     for code in [".", "select(.value.id == 1)", ".value.email", ".value.user", ".headers", "1"] {
         assert_eq!(selects(code), Ok(true), "{code}");
     }
+    assert_eq!(selects(r#".value.email | match("@")"#), Ok(true));
     for code in ["empty", ".value.none", ".value.id == 2"] {
         assert_eq!(selects(code), Ok(false), "{code}");
     }
@@ -291,19 +292,37 @@ fn a_tombstone_stays_one_and_gets_the_other_edits() {
 }
 
 #[test]
-fn a_comparison_that_only_looks_right_is_an_error() {
-    let value = br#"{"at":"2026-01-01T00:00:00.000Z"}"#;
-    for (code, cause) in [
-        (r#".value.at >= "2026-01-01T00:00:00Z""#, "fromdate"),
-        (r#".value.at == "2026-01-01T00:00:00Z""#, "fromdate"),
-        (r#".value.at > "2026-01-01 12:00""#, "fromdate"),
-        (r#".partition == "0""#, "remove the quotes"),
+fn two_times_compare_as_times() {
+    let value = br#"{"at":"2026-01-01T00:00:00.500Z"}"#;
+    for (condition, expected) in [
+        (r#">= "2026-01-01T00:00:00Z""#, true),
+        (r#"< "2026-01-01T00:00:00.500000001Z""#, true),
+        (r#"== "2026-01-01T00:00:00.5Z""#, true),
+        (r#"== "2025-12-31T23:00:00.500-01:00""#, true),
+        (r#"> "2026-01-01T00:30:00+01:00""#, true),
+        (r#"== "2026-01-01T00:00:00Z""#, false),
+        (r#">= "2026-01-01""#, true),
     ] {
         let input = JqInput::new(&record(Some(value)), Embed::Value);
-        assert_fails(filter(code).selects(&input), cause);
+        let found = filter(&format!(".value.at {condition}")).selects(&input);
+        assert_eq!(found, Ok(expected), "{condition}");
     }
-    let code = r#".value.at | . < "2026-01-01T00:00:01Z", . >= "2026-01-01""#;
-    assert_eq!(run(code, value).as_deref(), Ok("true true"));
+}
+
+#[test]
+fn variables_are_found_however_they_are_read() {
+    for code in [
+        "env.SALT",
+        r#"$ENV["SALT"]"#,
+        "env | .SALT",
+        "env as $e | $e.SALT",
+        "env as {SALT: $s} | $s",
+        r#"env | getpath(["SALT"])"#,
+        r#"def secret(name): env[name]; secret("SALT")"#,
+        r#".value.env.HOME, "env.HOME", env.SALT"#,
+    ] {
+        assert_eq!(JqFilter::variables_of(code), ["SALT"], "{code}");
+    }
 }
 
 #[test]
@@ -434,8 +453,43 @@ fn nothing_overflows_the_stack() {
     assert_eq!(run("0 | until(. == 1e5; . + 1)", b"").as_deref(), Ok("100000"));
 }
 
+/// Returns the doubts that a sample of these values leaves.
+fn doubts(code: &str, values: &[&[u8]]) -> Vec<Doubt> {
+    let filter = filter(code);
+    let mut doubts = Vec::new();
+    for value in values {
+        filter.name_check().observe(&JqInput::new(&record(Some(value)), Embed::Value), &mut doubts);
+    }
+    doubts
+}
+
 #[test]
-fn a_field_that_only_looks_like_the_other_side_of_a_comparison_is_an_error() {
+fn only_the_names_that_del_or_hmac_get_are_masked() {
+    let value = br#"{"user":{"id":1}}"#;
+    for (code, is_mask) in [
+        ("del(.value.user.mail)", true),
+        (r#"delpaths([["value", "mail"]])"#, true),
+        (r#".value.mail |= hmac("k")"#, true),
+        (r#".value.mail |= (ascii_downcase | hmac("k"))"#, true),
+        (r#".value.mail |= ascii_downcase | .value.mail |= hmac("k")"#, true),
+        (r#".value.mail = (.value.mail | hmac("k"))"#, true),
+        (r#".value |= {mail: (.mail | hmac("k"))}"#, true),
+        (r#"def mask(f): f |= hmac("k"); mask(.value.mail)"#, true),
+        (r#"del(.headers[] | select(.name == "mail"))"#, true),
+        (r#".value.mail? |= hmac("k")"#, false),
+        (r#".value.mail = (.value.user.id | hmac("k"))"#, false),
+        ("if .value.mail then del(.value.user.id) end", false),
+        (".value.mail = 1 | del(.value.mail)", false),
+        (".value.mail |= tostring", false),
+        (".value.mail = null", false),
+    ] {
+        let found = Vec::from_iter(doubts(code, &[value]).iter().map(|doubt| doubt.is_mask));
+        assert_eq!(found, Vec::from_iter(is_mask.then_some(true)), "{code}");
+    }
+}
+
+#[test]
+fn a_field_that_only_looks_like_the_other_side_of_a_comparison_is_in_doubt() {
     let value = br#"{"paid":"1","id":7,"on":"true","off":false,"name":"Ada","ms":1767225600000}"#;
     for (code, cause) in [
         (".value.paid == 1", "tonumber"),
@@ -446,8 +500,12 @@ fn a_field_that_only_looks_like_the_other_side_of_a_comparison_is_an_error() {
         (r#".value.off == "false""#, "remove the quotes"),
         (".value.ms > now - 60", "divide milliseconds"),
     ] {
-        assert_fails(run(code, value), cause);
+        assert!(doubts(code, &[value])[0].hint.contains(cause), "{code}");
+        let expected = br#"{"paid":1,"id":"7","on":true,"off":"no","ms":1767225600}"#;
+        assert!(doubts(code, &[value, expected]).is_empty(), "{code}");
+        assert!(run(code, value).is_ok(), "{code}");
     }
+    assert!(!doubts(r#".partition == "0""#, &[value]).is_empty());
     for code in [
         r#".value.paid == 1 or .value.paid == "1""#,
         "(.value.paid | tonumber) == 1",
@@ -456,6 +514,7 @@ fn a_field_that_only_looks_like_the_other_side_of_a_comparison_is_an_error() {
         ".timestamp < now * 1000",
     ] {
         assert_eq!(run(code, value).as_deref(), Ok("true"), "{code}");
+        assert!(doubts(code, &[value]).is_empty(), "{code}");
     }
 }
 
@@ -468,6 +527,8 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (mask, r#"{"contact":{"email":"SECRET"}}"#, ".value.contact.email is there"),
         (mask, r#"{"email":"SECRET","login":["secret"]}"#, "the field .login"),
         (r#".key = .value.email | .value.email |= hmac("k")"#, r#"{"email":"SECRET"}"#, "the key"),
+        (mask, r#"{"email":"SECRET","to":"Ann <secret>"}"#, "the field .to"),
+        ("del(.value.a.email)", r#"{"a":{"email":"SECRET"},"b":{"email":"SECRET"}}"#, "same value"),
         (mask, r#"{"email":"web"}"#, "a header"),
         (mask, r#"{"email":"k"}"#, "the key"),
         (mask, r#"{"email":["k"]}"#, "the key"),
@@ -493,6 +554,14 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (".value |= (with_entries(.key |= ascii_downcase) | del(.email))", r#"{"Email":"a"}"#),
         ("select(.value.v == 2) | del(.value.email)", r#"{"Email":"a"}"#),
         (walk, "[INFO] started"),
+        (walk, r#"open "a": cannot send email"#),
+        (mask, r#"{"email":"123456","at":"2026123456789"}"#),
+        (".value.id |= tostring", r#"{"meta":{"id":1}}"#),
+        ("del(.value.a.email)", r#"{"a":{"email":"one"},"b":{"email":"two"}}"#),
+        ("del(.value.a.on)", r#"{"a":{"on":true},"b":{"on":true}}"#),
+        ("del(.value[].email)", r#"{"a":{"email":"one"},"b":{"email":"one"}}"#),
+        ("if .value.eu then del(.value.a.id) end", r#"{"a":{"id":"one"},"id":"one"}"#),
+        (".value.a.email = .value.email | del(.value.email)", r#"{"email":"one"}"#),
     ] {
         assert!(edit(code, Some(value.as_bytes())).is_ok(), "{code}");
     }

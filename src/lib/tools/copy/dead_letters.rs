@@ -1,7 +1,8 @@
 //! Sets aside the records that a copy cannot process, as they are in the source.
 //!
-//! A dead letter shares the transaction of the other records. One that a map was to edit must stay
-//! in the source's cluster, so it is acknowledged there before the checkpoint passes it.
+//! A dead letter may be one that a filter or a map was to keep from the target, so it stays in the
+//! source's cluster. If the target is there too, it shares the transaction of the other records.
+//! Otherwise it is acknowledged before the checkpoint passes it.
 
 use super::delivery::send;
 use crate::client::{ConsumerRecord, Header, NewRecord};
@@ -17,8 +18,6 @@ pub(super) struct DeadLetters<'a> {
     target: Target<'a>,
     /// Set if the topic is not in the cluster of the copy's job.
     pub job: Option<Job<'a>>,
-    /// The id of the source's cluster, if the topic is not in it.
-    cluster: Option<String>,
     has_warned: bool,
     reporter: &'a dyn Reporter,
 }
@@ -27,10 +26,9 @@ impl<'a> DeadLetters<'a> {
     pub fn new(
         target: Target<'a>,
         job: Option<Job<'a>>,
-        cluster: Option<String>,
         reporter: &'a dyn Reporter,
     ) -> DeadLetters<'a> {
-        DeadLetters { target, job, cluster, has_warned: false, reporter }
+        DeadLetters { target, job, has_warned: false, reporter }
     }
 
     /// Opens the topic, at the start and after each restart of `main_job`.
@@ -62,16 +60,13 @@ impl<'a> DeadLetters<'a> {
                 .warn(&format!("{notice}; sending such records to '{name}' (-v lists them)"));
         }
 
-        let mut errors = vec![
+        let errors = [
             ("topic", tp.topic.to_string()),
             ("partition", tp.partition.to_string()),
             ("offset", offset.to_string()),
             ("message", reason),
         ];
-        errors.extend(self.cluster.clone().map(|id| ("cluster", id)));
-        let errors = Vec::from_iter(
-            errors.into_iter().map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), value)),
-        );
+        let errors = errors.map(|(name, value)| (format!("{HEADER_PREFIX}{name}"), value));
         let added = errors
             .iter()
             .map(|(name, value)| Header { key: name.as_bytes(), value: Some(value.as_bytes()) });

@@ -25,6 +25,7 @@ use crate::records::text::shell_quote;
 use crate::tools::checkpoint::{CheckpointOwner, CopyCheckpoint};
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::{BEST_EFFORT_TIMEOUT, Watermarks};
+use crate::tools::read::pipeline::Progress;
 use crate::tools::read::source::{POLL_TIMEOUT, Ranges, Source, SourceEvent, Subscription};
 use crate::tools::read::time_range;
 use crate::tools::write::job::{Guarantee, Job, JobParams, ProgressStore};
@@ -48,16 +49,14 @@ pub struct CopyParams<'a> {
     pub txn: Option<&'a str>,
     /// Replaces the default topic of those checkpoints.
     pub progress_topic: Option<&'a TopicName>,
-    /// The topic for the records that cannot be processed.
+    /// The topic in the source's cluster for the records that cannot be processed.
     pub dead_letter: Option<&'a TopicName>,
-    /// Whether the source's records may have data that must not reach the target's cluster.
-    pub masks: bool,
     /// The offsets or times to copy.
     pub range: OffsetRange,
     /// Identifies the selection and the edits of records. `None` if all are copied as they are.
     pub filter_hash: Option<u64>,
-    /// What release 0.2.0 has stored for the same flags.
-    pub released_filter_hash: Option<u64>,
+    /// What earlier releases have stored for the same flags.
+    pub released_filter_hashes: [Option<u64>; 2],
     /// Whether the keys of records may be edited.
     pub edits_keys: bool,
     /// Whether an edited key may equal the key of a record that keeps its own.
@@ -130,6 +129,8 @@ pub struct CopyPlan<'a> {
     pub existing_target: Option<TopicInfo>,
     /// Whether an earlier run with this transactional id copied the source into that target.
     pub resumes: bool,
+    /// How far those runs have come.
+    pub progress: Progress,
     /// Whether that target has no records, so that nothing in it can be duplicated.
     pub has_empty_target: bool,
     /// Whether both topics are in one cluster.
@@ -168,6 +169,7 @@ impl<'a> CopyPlan<'a> {
             source,
             existing_target: metadata.topics.get(params.to).cloned(),
             resumes: false,
+            progress: Progress::None,
             has_empty_target: false,
             shares_cluster,
             params,
@@ -210,7 +212,9 @@ impl<'a> CopyPlan<'a> {
         if self.existing_target.is_some() {
             let matching = self.matching(saved.checkpoints);
             self.check_filter(&matching)?;
-            self.resumes = matching.keys().any(|tp| tp.topic == *from);
+            let own = matching.iter().filter(|(tp, _)| tp.topic == *from);
+            self.progress = Progress::of(own.map(|(_, committed)| committed.offset));
+            self.resumes = self.progress != Progress::None;
         }
         let (Some(other), false) = (other_target, self.resumes) else { return Ok(()) };
         if self.existing_target.is_some() && !self.has_empty_target {
@@ -267,38 +271,28 @@ impl<'a> CopyPlan<'a> {
         Ok(copier)
     }
 
-    /// Returns whether dead letters go to the source's cluster, and the target is in another.
-    pub fn keeps_dead_letters_in_source(&self) -> bool {
-        self.params.masks && !self.shares_cluster
-    }
-
     /// Returns the dead-letter topic, if the copy has one. Fails if it is not suitable.
     pub fn dead_letter_target(&self) -> Result<Option<Target<'a>>, ToolError> {
         let CopyParams { from, to, progress_topic, dead_letter, .. } = self.params;
         let Some(name) = dead_letter else { return Ok(None) };
-        let is_in_target = !self.keeps_dead_letters_in_source();
-        let is_in_source = self.shares_cluster || !is_in_target;
-        if (is_in_source && name == from)
-            || (is_in_target && (name == to || Some(name) == progress_topic))
-        {
+        let is_beside_target = self.shares_cluster && (name == to || Some(name) == progress_topic);
+        if name == from || is_beside_target {
             return Err(ToolError::invalid("--dead-letter needs a topic of its own"));
         }
-        let endpoint = if is_in_target { self.to } else { self.from };
-        Target::for_dead_letters(endpoint, name.clone(), self.reporter).map(Some)
+        Target::for_dead_letters(self.from, name.clone(), self.reporter).map(Some)
     }
 
     fn dead_letters(&self, copier: &Copier<'a>) -> Result<Option<DeadLetters<'a>>, ToolError> {
         let Some(target) = self.dead_letter_target()? else { return Ok(None) };
-        if !self.keeps_dead_letters_in_source() {
-            let cluster = if self.shares_cluster { None } else { self.as_of.id.clone() };
-            return Ok(Some(DeadLetters::new(target, None, cluster, self.reporter)));
+        if self.shares_cluster {
+            return Ok(Some(DeadLetters::new(target, None, self.reporter)));
         }
         let on_delivery = copier.routes.on_failure();
         let follows = self.params.follows;
         let params = JobParams { guarantee: Guarantee::Gapless, follows, on_delivery };
         let mut job = Job::on_side(Side::Source, self.from, params, self.reporter)?;
         job.cancellation = copier.job.cancellation.clone();
-        Ok(Some(DeadLetters::new(target, Some(job), None, self.reporter)))
+        Ok(Some(DeadLetters::new(target, Some(job), self.reporter)))
     }
 
     /// Returns whether a run with this transactional id has written a record of the target. Only a
@@ -517,8 +511,9 @@ impl<'a> CopyPlan<'a> {
     }
 
     fn check_filter(&self, checkpoints: &StoredOffsets) -> Result<(), ResumeError> {
-        let CopyParams { from, filter_hash, released_filter_hash, .. } = self.params;
-        let accepted = [filter_hash, released_filter_hash];
+        let CopyParams { from, filter_hash, released_filter_hashes: [old, older], .. } =
+            self.params;
+        let accepted = [filter_hash, old, older];
         // A run that failed at its first record has left nothing out.
         if checkpoints.values().all(|committed| committed.offset == Offset::ZERO) {
             return Ok(());

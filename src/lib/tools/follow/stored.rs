@@ -109,6 +109,11 @@ impl Stored {
         self.started_ns.is_none()
     }
 
+    /// Returns whether earlier runs have passed a line.
+    pub fn has_lines(&self) -> bool {
+        self.positions.values().any(|position| position.lines > 0)
+    }
+
     /// Returns whether the entries are certainly for this topic, and not for a deleted one.
     pub fn has_topic_id(&self) -> bool {
         self.has_topic_id

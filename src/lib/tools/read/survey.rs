@@ -1,5 +1,5 @@
-//! Checks the names in a pipeline's expressions against a topic, before a tool prints, commits or
-//! writes anything.
+//! Checks a pipeline's expressions against a sample of a topic, before a tool prints, commits or
+//! writes anything. No likely mistake stops a run after that.
 //!
 //! The survey reads the whole log, not the range of the run: a worker that starts at the end must
 //! still know that older records had an optional field.
@@ -10,35 +10,36 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::pipeline::{Pipeline, PipelineError, Worker};
+use super::pipeline::{Pipeline, Progress, Survey};
 use super::source::{Ranges, Source};
 use crate::client::{Client, Consumer};
 use crate::records::record::{HeaderView, RecordView};
+use crate::tools::Silent;
 use crate::tools::offsets::Watermarks;
-use crate::tools::{Reporter, Silent};
 use crate::types::{Offset, TopicName};
 
 /// The records to read at the start of one partition, and at the ends of all.
 const SAMPLE_COUNT: usize = 1000;
 /// The further records to read if there is evidence against a name.
 const SEARCH_COUNT: usize = 100_000;
-/// The survey gives up after this time without a response. The run then reports the outage, and
-/// checks the names in the records that it reads.
+/// The survey gives up after this time without a response. The run then reports the outage.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Fails if the records of the topics show that a name is wrong. It usually reads one record.
-pub async fn check_names(
-    client: &Client,
-    topics: &[TopicName],
-    pipeline: &Pipeline,
-    reporter: &dyn Reporter,
-) -> Result<(), PipelineError> {
-    let mut worker = pipeline.worker();
-    if worker.has_found_names() {
-        return Ok(());
+/// What the records of a survey of topics are called.
+pub fn records_of(topics: &[TopicName]) -> String {
+    let names = Vec::from_iter(topics.iter().take(3).map(TopicName::as_str));
+    let others = if topics.len() > names.len() { " and others" } else { "" };
+    format!("any record of {}{others} that was checked", names.join(", "))
+}
+
+/// Shows records of the topics to the pipeline's expressions. It usually reads one.
+pub async fn sample(client: &Client, topics: &[TopicName], pipeline: &Pipeline) -> Survey {
+    let mut survey = Survey::new(pipeline);
+    if survey.is_settled() {
+        return survey;
     }
     let logs = timeout(RESPONSE_TIMEOUT, logs_of(client, topics)).await.ok().flatten();
-    let Some(logs) = logs.filter(|logs| !logs.is_empty()) else { return Ok(()) };
+    let Some(logs) = logs.filter(|logs| !logs.is_empty()) else { return survey };
 
     let first: BTreeMap<_, _> =
         logs.iter().take(1).map(|(tp, log)| (tp.clone(), log.clone())).collect();
@@ -49,22 +50,28 @@ pub async fn check_names(
     });
     let newest: BTreeMap<_, _> = newest.collect();
     let mut source = Source::new(Consumer::new(client), &Silent);
-    read(&mut source, first, SAMPLE_COUNT, &mut worker).await;
-    read(&mut source, newest, SEARCH_COUNT, &mut worker).await;
-    if worker.doubts_names() {
-        read(&mut source, logs, SEARCH_COUNT, &mut worker).await;
+    read(&mut source, first, SAMPLE_COUNT, &mut survey).await;
+    read(&mut source, newest, SEARCH_COUNT, &mut survey).await;
+    if survey.has_doubts() {
+        read(&mut source, logs, SEARCH_COUNT, &mut survey).await;
     }
+    survey
+}
 
-    let names = Vec::from_iter(topics.iter().take(3).map(TopicName::as_str));
-    let others = if topics.len() > names.len() { " and others" } else { "" };
-    let records = format!("any record of {}{others} that was checked", names.join(", "));
-    worker.verify_names(&records)?;
-    for (flag, check) in pipeline.name_checks() {
-        for field in check.unseen_masks() {
-            reporter.warn(&format!("{flag}: the {field} is not in {records}"));
-        }
-    }
-    Ok(())
+/// Returns a consumer group's progress in the topics. Without an answer, it may have some.
+pub async fn group_progress(client: &Client, group: &str, topics: &[TopicName]) -> Progress {
+    let fetched = timeout(RESPONSE_TIMEOUT, client.admin().group_offsets(group, None)).await;
+    let Ok(Ok(mut offsets)) = fetched else { return Progress::AtStart };
+    offsets.retain(|tp, _| topics.contains(&tp.topic));
+    Progress::of(offsets.values().map(|committed| committed.offset))
+}
+
+/// Like [`group_progress`], for a share group.
+pub async fn share_progress(client: &Client, group: &str, topics: &[TopicName]) -> Progress {
+    let fetched = timeout(RESPONSE_TIMEOUT, client.admin().share_group_offsets(group)).await;
+    let Ok(Ok(mut offsets)) = fetched else { return Progress::AtStart };
+    offsets.retain(|tp, _| topics.contains(&tp.topic));
+    Progress::of(offsets.values().filter_map(|offset| offset.start))
 }
 
 /// Returns the offsets of each partition that has any.
@@ -87,17 +94,17 @@ async fn logs_of(client: &Client, topics: &[TopicName]) -> Option<Ranges> {
     Some(logs.collect())
 }
 
-/// Shows the worker up to `count` records, until it has found all names.
-async fn read(source: &mut Source<'_>, ranges: Ranges, mut count: usize, worker: &mut Worker) {
-    if worker.has_found_names() {
+/// Shows the survey up to `count` records, until it is settled.
+async fn read(source: &mut Source<'_>, ranges: Ranges, mut count: usize, survey: &mut Survey) {
+    if survey.is_settled() {
         return;
     }
     let Ok(Ok(())) = timeout(RESPONSE_TIMEOUT, source.read(ranges)).await else { return };
     while let Ok(Ok(Some((fetched, _)))) = timeout(RESPONSE_TIMEOUT, source.next_existing()).await {
         let flow = fetched.for_each(|record| {
-            worker.survey(&RecordView::of(&fetched, record, &HeaderView::all(record)));
+            survey.observe(&RecordView::of(&fetched, record, &HeaderView::all(record)));
             count -= 1;
-            let is_done = count == 0 || worker.has_found_names();
+            let is_done = count == 0 || survey.is_settled();
             if is_done { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
         if !matches!(flow, Ok(ControlFlow::Continue(()))) {

@@ -8,6 +8,7 @@ use klog::internal::records::jq::JqResult;
 use klog::internal::records::jsonl;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::records::terminal::Rendering;
+use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::pipeline::{
     OnError, PipelineError, ProblemKind, Selected, Worker,
 };
@@ -34,6 +35,9 @@ pub struct Printer<'a> {
     pub printed: u64,
     /// Why the last record could not be formatted. No record may be printed after it.
     pub error: Option<Failure>,
+    keeps_edits: bool,
+    /// For `--exec`: the first result of `--map` for the last record, without its value.
+    pub edited: Option<OwnedRecord>,
 }
 
 impl<'a> Printer<'a> {
@@ -52,7 +56,14 @@ impl<'a> Printer<'a> {
             resumed: BTreeSet::new(),
             printed: 0,
             error: None,
+            keeps_edits: false,
+            edited: None,
         }
+    }
+
+    /// Returns a printer that sets [`Printer::edited`].
+    pub fn for_exec(options: &'a Options) -> Printer<'a> {
+        Printer { keeps_edits: options.pipeline.map.is_some(), ..Printer::new(options, false) }
     }
 
     /// Returns whether formatting is expensive, and does not depend on earlier records.
@@ -155,13 +166,17 @@ impl<'a> Printer<'a> {
     /// Like [`Printer::print_view`], but does not count the record's problems. Use it for a record
     /// that the run may never reach.
     pub fn print_uncounted(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>) -> bool {
-        let Printer { options, worker, csv, .. } = self;
+        let Printer { options, worker, csv, keeps_edits, edited, .. } = self;
+        *edited = None;
         let start = buffer.len();
         let view = RecordView { index: self.printed, ..*view };
         // `--map` can give several records for one.
         let mut written = Ok(false);
         let processed = worker.process(&view, |mut selected| {
             let Ok(is_printed) = written else { return Ok(()) };
+            if *keeps_edits && !is_printed {
+                *edited = Some(OwnedRecord::of(&RecordView { value: None, ..selected.view }));
+            }
             let outcome = match run_jq(options, &mut selected)? {
                 Some(results) => write_results(buffer, options, csv, &selected.view, &results),
                 None => write_record(buffer, options, csv, &selected).map(|()| true),

@@ -1,7 +1,9 @@
 //! Connects, plans the offsets and starts the loop of the mode.
 
 use klog::internal::records::offset_expr::OffsetExpr;
+use klog::internal::tools::read::pipeline::Progress;
 use klog::internal::tools::read::source::{Plan, PlanParams};
+use klog::internal::tools::read::survey;
 use klog::types::TopicName;
 
 use super::args::ConsumeArgs;
@@ -80,7 +82,10 @@ fn consume(
         Some((topic, group)) => Some(DeadLetters::open(&session, topic, group)?),
         None => None,
     };
-    check_names(&options.pipeline, &session, &topics)?;
+    check_names(&options.pipeline, &session, &topics, || match mode.group() {
+        Some(group) => session.block_on(survey::group_progress(&session.client, group, &topics)),
+        None => Progress::None,
+    })?;
     if let Mode::Tail(count) = *mode {
         return tail(&session, &options, &topics, count);
     }

@@ -114,8 +114,8 @@ pub struct ProduceArgs {
     /// Edit each record with a jq expression
     ///
     /// As in 'klog topic copy', for example '.key = .value.id | .value.source = "test"'. It runs
-    /// before the record is encoded with a schema, and sees the headers of -H and --follow. A name that seems to be misspelled is an error,
-    /// unless a ? follows it.
+    /// before the record is encoded with a schema, and sees the headers of -H and --follow. A name
+    /// that seems to be misspelled is an error at the start, unless a ? follows it.
     #[arg(long, value_name = "EXPR", hide_short_help = true)]
     pub map: Option<String>,
     /// With --input, take the key from this field

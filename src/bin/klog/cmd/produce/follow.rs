@@ -129,6 +129,9 @@ impl<'s> Shipper<'_, 's> {
             out.info_once(format!("{verb} with transactional id '{}'", self.id));
         }
         self.feeder.doubts_format = stored.is_new();
+        if !stored.is_new() {
+            sink.resume(stored.has_lines());
+        }
         self.follower.restore(stored);
         self.readers.clear();
         self.commit_at = None;

@@ -375,7 +375,7 @@ impl Feeder<'_, '_> {
         }
         self.stats.warn_once(self.framing.encoding_warning(source.bytes()), out);
         if self.stats.records == 0 {
-            self.sink.look_ahead(source.bytes())?;
+            self.sink.look_ahead(source.bytes());
         }
         Ok(())
     }

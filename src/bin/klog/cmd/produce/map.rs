@@ -7,34 +7,44 @@ use klog::internal::records::record::{
 };
 use klog::internal::records::time::now_ms;
 use klog::internal::schema::Schema;
-use klog::internal::tools::read::pipeline::{Pipeline, PipelineError, Worker};
+use klog::internal::tools::read::pipeline::{Pipeline, PipelineError, Progress, Survey, Worker};
 
 use super::options::Options;
+use crate::output::Output;
 
 pub struct RecordMapper<'a> {
     options: &'a Options,
     worker: Worker,
+    /// Present until the first record is mapped.
+    survey: Option<Survey>,
+    /// That of `--follow`.
+    pub progress: Progress,
+    out: Output,
 }
 
 impl<'a> RecordMapper<'a> {
     /// Returns `None` without these flags. `schema` is that of the values.
-    pub fn new(options: &'a Options, schema: Option<&Schema>) -> Option<RecordMapper<'a>> {
+    pub fn new(
+        options: &'a Options,
+        schema: Option<&Schema>,
+        out: Output,
+    ) -> Option<RecordMapper<'a>> {
         let pipeline = Pipeline { value_schema: schema.cloned(), ..options.pipeline.clone()? };
-        Some(RecordMapper { options, worker: pipeline.worker() })
+        let survey = Some(Survey::new(&pipeline));
+        let worker = pipeline.worker();
+        Some(RecordMapper { options, worker, survey, progress: Progress::None, out })
     }
 
-    /// Fails if the records at the start of the input show that a name is wrong.
-    pub fn check_names(&mut self, mut input: &[u8]) -> Result<(), PipelineError> {
+    /// Adds the records at the start of the input to the sample, which is otherwise the first one.
+    pub fn look_ahead(&mut self, mut input: &[u8]) {
         // The first row has every column.
-        if self.options.has_cells() {
-            return Ok(());
-        }
+        let (Some(survey), false) = (&mut self.survey, self.options.has_cells()) else { return };
         let mut parser = RecordParser::new(&self.options.framing);
-        while !self.worker.has_found_names() {
+        while !survey.is_settled() {
             let consumed = match parser.step(input, false) {
                 Ok(ParseStep::Record(record, consumed)) => {
                     let headers = headers_of(self.options, &record, &[]);
-                    self.worker.survey(&view_of(self.options, &record, &headers));
+                    survey.observe(&view_of(self.options, &record, &headers));
                     consumed
                 }
                 Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => consumed,
@@ -42,7 +52,6 @@ impl<'a> RecordMapper<'a> {
             };
             input = &input[consumed..];
         }
-        self.worker.verify_names("the first records of the input")
     }
 
     /// Returns the records that replace `record`, or why it cannot be edited. They have the headers of
@@ -53,7 +62,12 @@ impl<'a> RecordMapper<'a> {
         extra: &[Header<'_>],
     ) -> Result<Vec<InputRecord<'static>>, PipelineError> {
         let headers = headers_of(self.options, record, extra);
-        let edited = self.worker.map(&view_of(self.options, record, &headers))?;
+        let view = view_of(self.options, record, &headers);
+        if let Some(mut survey) = self.survey.take() {
+            survey.observe(&view);
+            survey.judge("the first records of the input", self.progress, &self.out)?;
+        }
+        let edited = self.worker.map(&view)?;
         let with_topic =
             |edited| InputRecord { topic: record.topic.clone(), ..edited }.into_owned();
         Ok(edited.into_iter().map(with_topic).collect())

@@ -106,7 +106,7 @@ fn produce(options: &Options, ctx: &Context) -> anyhow::Result<()> {
     let tracker = DeliveryTracker::new(options, stdout.clone(), out)?;
     let rules = target_rules(options, &session, ctx);
     let delivery = Delivery::new(&session, options, rules, tracker.clone())?;
-    let mut sink = Sink::new(delivery, encoder, stdout.clone())?;
+    let mut sink = Sink::new(delivery, encoder, stdout.clone(), ctx.out)?;
 
     // No input was read before this point, so a signal could terminate the process at once.
     let shutdown = signals::install(out)?;

@@ -7,6 +7,7 @@ use klog::client::{Header, NewRecord};
 use klog::internal::records::input::{Framing, ParseStep, RecordParser, TableSchema};
 use klog::internal::records::record::InputRecord;
 use klog::internal::schema::Schema;
+use klog::internal::tools::read::pipeline::Progress;
 use klog::internal::tools::write::target::{EncodeBuffers, Origin};
 use klog::internal::tools::{CancellationToken, Ready, ToolError, ToolErrorKind};
 use klog::types::{PartitionIndex, WallMs};
@@ -17,6 +18,7 @@ use super::map::RecordMapper;
 use super::options::Options;
 use super::stdout::BackgroundStdout;
 use crate::error::Failure;
+use crate::output::Output;
 
 /// With `--rate`, a delay up to this long is scheduler jitter. A longer one is a pause in the
 /// input.
@@ -66,6 +68,7 @@ impl<'a> Sink<'a> {
         mut delivery: Delivery<'a>,
         encoder: RecordEncoder,
         stdout: Option<BackgroundStdout>,
+        out: Output,
     ) -> anyhow::Result<Sink<'a>> {
         let options = delivery.options;
         let mut value_schema = encoder.value_schema().cloned();
@@ -80,7 +83,7 @@ impl<'a> Sink<'a> {
         Ok(Sink {
             delivery,
             options,
-            mapper: RecordMapper::new(options, value_schema.as_ref()),
+            mapper: RecordMapper::new(options, value_schema.as_ref(), out),
             encoder,
             buffers: EncodeBuffers::default(),
             value_schema,
@@ -119,15 +122,21 @@ impl<'a> Sink<'a> {
 
     /// Takes the first bytes of the input, for the names in expressions or for the partitions and
     /// schema ids of its records.
-    pub fn look_ahead(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+    pub fn look_ahead(&mut self, bytes: &[u8]) {
         let first = &bytes[..bytes.len().min(LOOKAHEAD_BYTES_MAX)];
         let is_dump = matches!(self.options.framing, Framing::JsonLines | Framing::Format(_));
         match &mut self.mapper {
-            Some(mapper) => mapper.check_names(first)?,
+            Some(mapper) => mapper.look_ahead(first),
             None if is_dump => self.lookahead = Some(first.to_vec()),
             None => {}
         }
-        Ok(())
+    }
+
+    /// Notes that earlier runs have stored positions, so that no likely mistake stops this one.
+    pub fn resume(&mut self, has_lines: bool) {
+        if let Some(mapper) = &mut self.mapper {
+            mapper.progress = if has_lines { Progress::Advanced } else { Progress::AtStart };
+        }
     }
 
     /// Sends a record. `number` counts from 1, `input` is the text that the record was parsed from,

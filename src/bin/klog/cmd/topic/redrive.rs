@@ -178,7 +178,6 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
     let only = narrow(&mut filter.pipeline, &session, topic.as_str())?;
     let partitions = only.map(|partition| Partitions::from([partition])).or(args.partitions);
     let tps = session.partitions(topic.as_str(), partitions.as_ref())?;
-    check_names(&filter.pipeline, &session, std::slice::from_ref(&topic))?;
     let timeout = args.wait.timeout();
     let wait = log_end::wait_until_readable(&session.client, &tps, filter.range.to, timeout, &out);
     if let Some((_, error)) = session.block_on(wait)?.pop_first() {
@@ -199,6 +198,9 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
             names_partitioner: ctx.connection.property("partitioner").is_some(),
         },
     };
+    check_names(&filter.pipeline, &session, std::slice::from_ref(&topic), || {
+        params.progress(session.endpoint())
+    })?;
     let plan = Redrive::plan(session.endpoint(), params, filter.predicate().as_deref_mut(), &out)?;
     if !out.json {
         print_preview(&plan, out)?;

@@ -3,58 +3,56 @@
 use crate::records::text::excerpt;
 
 const SUGGESTIONS_MAX: usize = 3;
+/// Shorter names, such as `code` and `node`, often differ in one letter by chance.
+const TYPO_BYTES_MIN: usize = 5;
 /// A longer name is data.
 const NAME_BYTES_MAX: usize = 128;
 /// A shorter name, such as `id`, is a part of too many others.
 const PART_BYTES_MIN: usize = 4;
 
-/// How a field resembles the name that an expression uses, from the most.
+/// How a field resembles the name that an expression uses, from the most. Only a mask looks at
+/// the last two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::records::jq) enum Likeness {
     /// Only case and separators differ.
     Spelling,
+    /// Two letters are swapped, or one is different, added or missing.
     Typo,
     /// It has the same name in another object.
     Elsewhere,
-    /// It contains the name, as `user_email` does.
+    /// One name contains the other, as with `user_email` and `email`.
     Part,
 }
 
 impl Likeness {
-    /// Compares two different names. `line1` and `line2` are two fields.
+    /// Compares two different names. `line1` and `line2` are two fields, and so are `error` and
+    /// `errors`.
     #[inline]
     pub fn of(typed: &str, existing: &str) -> Option<Likeness> {
-        let typos_max = match typed.len() {
-            ..3 => 0,
-            3..8 => 1,
-            _ => 2,
-        };
-        // This runs for each member of each record, and few have almost all letters of the name.
-        let missing_count = (letters(typed) & !letters(existing)).count_ones() as usize;
-        if missing_count > typos_max || existing.len() > NAME_BYTES_MAX {
+        // This runs for each member of each record, and few have almost the same letters.
+        let [own, other] = [typed, existing].map(letters);
+        let is_unlike = (own & !other).count_ones() > 1 && other & !own != 0;
+        if is_unlike || existing.len() > NAME_BYTES_MAX {
             return None;
         }
-        let typed = simplified(typed);
-        let existing = simplified(existing);
-        let digits = |name: &str| String::from_iter(name.chars().filter(char::is_ascii_digit));
-        let is_swapped_pair = typed.len() == 2 && typed.chars().rev().eq(existing.chars());
-        if typed == existing {
-            Some(Likeness::Spelling)
-        } else if is_swapped_pair
-            || (typed.len().abs_diff(existing.len()) <= typos_max
-                && strsim::osa_distance(&typed, &existing) <= typos_max
-                && digits(&typed) == digits(&existing))
-        {
-            Some(Likeness::Typo)
-        } else {
-            (typed.len() >= PART_BYTES_MIN && existing.contains(&typed)).then_some(Likeness::Part)
+        let mut names = [typed, existing].map(simplified);
+        names.sort_by_key(String::len);
+        let [short, long] = &names;
+        if short == long {
+            return Some(Likeness::Spelling);
         }
+        let digits = |name: &str| String::from_iter(name.chars().filter(char::is_ascii_digit));
+        let is_swap = || strsim::levenshtein(short, long) == 2;
+        if strsim::osa_distance(short, long) == 1
+            && (long.len() >= TYPO_BYTES_MIN || is_swap())
+            && digits(short) == digits(long)
+            && long.strip_suffix('s') != Some(short)
+        {
+            return Some(Likeness::Typo);
+        }
+        let is_part = short.len() >= PART_BYTES_MIN && long.contains(short) && is_plain(existing);
+        is_part.then_some(Likeness::Part)
     }
-}
-
-/// Returns whether a typo can explain the difference.
-pub(in crate::records::jq) fn resembles(typed: &str, existing: &str) -> bool {
-    matches!(Likeness::of(typed, existing), Some(Likeness::Spelling | Likeness::Typo))
 }
 
 /// Lists the names that are most like `typed`.

@@ -1,28 +1,28 @@
-//! Checks the names of the fields and headers that an expression uses.
+//! Judges by a sample of records whether an expression has a likely mistake.
 //!
 //! In jq, a missing field is null and an edit of it succeeds. So a misspelled filter would find
-//! nothing, and a misspelled mask would pass the data on. One rule holds for every expression:
+//! nothing, and a misspelled mask would pass the data on. One record that has a name settles it,
+//! and so does a `?`. Any other name is in doubt if
 //!
-//! **A name is an error on evidence that it is wrong.** No record has it so far, and either the
-//! schema lacks it or a record has a near miss. A `?` allows it.
+//! - the schema lacks it, or the same object has a [similar name](Likeness), or
+//! - it is masked. Those names are also checked in [every record](super::masks).
 //!
-//! One record that has a name settles it. The names of a mask are also checked in
-//! [every record](super::masks).
+//! A field that is [compared with another type](super::expect) is in doubt in the same way.
 
 pub(super) mod likeness;
 mod search;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use self::likeness::{Likeness, as_member, nearest};
 use self::search::Finding;
-pub(super) use self::search::Miss;
+pub(super) use self::search::{Miss, visit_at};
+use super::expect::Expectation;
 use super::input::JqInput;
 use super::syntax;
 use super::usage::{Action, Form, Mention, Step, Usage};
-use super::value::Value;
 use crate::schema::Declaration;
 
 /// A mask learns from this many records with its name which similar names are other fields.
@@ -30,31 +30,43 @@ const LESSONS_MAX: u32 = 100;
 /// The keys of a map can be endless.
 const DISTINCT_MAX: usize = 1000;
 
-/// The names of an expression, and which of them some record has had. Clones share that.
+/// The names and comparisons of an expression, and which of them some record has settled. Clones
+/// share that.
 #[derive(Clone, Debug, Default)]
-pub struct NameCheck(Arc<[Name]>);
+pub struct NameCheck(Arc<Checks>);
+
+#[derive(Debug, Default)]
+struct Checks {
+    names: Vec<Name>,
+    /// Each with whether some record has had the expected type.
+    comparisons: Vec<(Expectation, AtomicBool)>,
+    /// Set at the end of the sample: whether a record must have each masked name that it lacked.
+    requires_masks: OnceLock<bool>,
+}
 
 #[derive(Debug)]
 struct Name {
     mention: Mention,
     /// The names beside it that the author has written too, and so knows to be others.
     neighbours: Vec<String>,
-    /// Whether the expression also names it in another parent, as in `.a = .b.a`.
-    is_named_elsewhere: bool,
     is_found: AtomicBool,
     /// The paths of the similar fields that a record has had together with it.
     distinct: Mutex<BTreeSet<String>>,
     lessons_left: AtomicU32,
 }
 
-/// Evidence that a name is wrong. A record that has the name refutes it.
+/// A likely mistake. A later record of the sample can refute it.
 #[derive(Clone, Debug)]
 pub struct Doubt {
+    /// Counts the names, and then the comparisons.
     index: usize,
-    subject: String,
+    /// The text before and after the records that were searched.
+    claim: String,
     evidence: String,
-    /// Says how to accept the name.
+    /// Says how to correct or accept it.
     pub hint: String,
+    /// Whether it is about a masked name.
+    pub is_mask: bool,
 }
 
 impl NameCheck {
@@ -68,75 +80,107 @@ impl NameCheck {
         let mut required: Vec<Mention> = Vec::new();
         for mention in usage.mentions.iter().filter(|it| !it.is_optional) {
             match required.iter_mut().find(|known| is_same(known, mention)) {
-                // The first edit decides, because a later one may change what that has added.
-                Some(known) if known.action == Action::Read => known.action = mention.action,
-                Some(_) => {}
+                Some(known) => known.action = known.action.max(mention.action),
                 None => required.push(mention.clone()),
             }
         }
         required.retain(|own| {
             let is_allowed = usage.mentions.iter().any(|it| it.is_optional && is_same(it, own));
-            own.action != Action::Read || (own.is_exact && !is_allowed)
+            own.action == Action::Masked || (own.is_exact && !is_allowed)
         });
-        NameCheck(required.into_iter().map(|own| Name::new(own, &usage.mentions)).collect())
+        let names = required.into_iter().map(|own| Name::new(own, &usage.mentions));
+        let comparisons = usage.expectations.iter().map(|it| (it.clone(), AtomicBool::new(false)));
+        NameCheck(Arc::new(Checks {
+            names: names.collect(),
+            comparisons: comparisons.collect(),
+            requires_masks: OnceLock::new(),
+        }))
     }
 
     /// Returns whether no record can raise a doubt any more.
-    #[inline]
     pub fn is_settled(&self) -> bool {
-        self.0.iter().all(Name::is_settled)
+        self.unsettled().next().is_none()
     }
 
-    /// Returns whether an unsettled name can be in this member of the record.
+    /// Returns whether something unsettled can be in this member of the record.
     pub fn looks_into(&self, member: &str) -> bool {
-        let first_steps =
-            self.0.iter().filter(|it| !it.is_settled()).map(|it| &it.mention.parent[0]);
         let is_anywhere = |first: &Step| !matches!(first, Step::Name(_)) && member == "value";
-        first_steps.into_iter().any(|first| first.is_name(member) || is_anywhere(first))
+        self.unsettled().any(|(_, first)| first.is_name(member) || is_anywhere(first))
     }
 
-    /// Notes the names that a record has. Adds a doubt for each other name that it has evidence
-    /// against, unless `doubts` has one.
+    /// Returns the index and the first step of each unsettled name and comparison.
+    fn unsettled(&self) -> impl Iterator<Item = (usize, &Step)> {
+        let Checks { names, comparisons, .. } = &*self.0;
+        let names = names.iter().map(|it| (it.is_settled(), &it.mention.parent[0]));
+        let comparisons =
+            comparisons.iter().map(|(it, is_met)| (is_met.load(Ordering::Relaxed), &it.place[0]));
+        let all = names.chain(comparisons).enumerate();
+        all.filter(|(_, (is_settled, _))| !is_settled).map(|(index, (_, first))| (index, first))
+    }
+
+    /// Notes what a record of the sample settles, and updates `doubts`, which it keeps in order.
     pub fn observe(&self, input: &JqInput<'_>, doubts: &mut Vec<Doubt>) {
-        let root = input.unguarded();
-        for (index, name) in self.0.iter().enumerate().filter(|(_, name)| !name.is_settled()) {
-            let finding = name.search(input, &root, true);
-            let declaration = name.declaration(input);
-            if finding.is_present {
-                name.learn(&finding);
-            }
-            if finding.is_present || declaration == Declaration::Declared {
-                name.is_found.store(true, Ordering::Relaxed);
-            } else if doubts.iter().all(|doubt| doubt.index != index) {
-                doubts.extend(name.doubt(index, &finding, declaration, &root));
+        for (index, _) in self.unsettled() {
+            let doubt = match self.0.names.get(index) {
+                Some(name) => name.observe(index, input),
+                None => self.observe_comparison(index, input),
+            };
+            let Some(doubt) = doubt else { continue };
+            match doubts.binary_search_by_key(&index, |known| known.index) {
+                Ok(at) if doubts[at].evidence.is_empty() => doubts[at] = doubt,
+                Ok(_) => {}
+                Err(at) => doubts.insert(at, doubt),
             }
         }
-        doubts.retain(|doubt| !self.0[doubt.index].is_settled());
+        doubts.retain(|doubt| self.unsettled().any(|(index, _)| index == doubt.index));
     }
 
-    /// Returns the fields that the expression deletes or updates, and that no record has had.
-    pub fn unseen_masks(&self) -> impl Iterator<Item = String> {
-        let unseen = self.0.iter().filter(|name| !name.is_settled());
-        unseen.filter(|name| name.mention.action == Action::Changed).map(Name::subject)
+    fn observe_comparison(&self, index: usize, input: &JqInput<'_>) -> Option<Doubt> {
+        let (Expectation { place, expected }, is_met) =
+            &self.0.comparisons[index - self.0.names.len()];
+        let mut mismatch = None;
+        visit_at(&input.unguarded(), place, &mut Vec::new(), &mut |field, _| {
+            is_met.fetch_or(expected.is_met_by(field), Ordering::Relaxed);
+            mismatch = mismatch.or(expected.mismatch(field));
+        });
+        let (found, hint) = mismatch?;
+        Some(Doubt {
+            index,
+            claim: format!(
+                "the field {} is compared with {expected}, but is not one",
+                path_of(place)
+            ),
+            evidence: format!(": it is {found}"),
+            hint: hint.to_owned(),
+            is_mask: false,
+        })
     }
 
-    /// Returns whether the expression deletes, updates or assigns a name without a `?`.
-    pub(super) fn has_edits(&self) -> bool {
-        self.0.iter().any(|name| name.mention.action != Action::Read)
+    /// Ends the sample. A later record is unmasked if it lacks a masked name that no record has
+    /// had, and either has a similar name or `requires_masks` is set.
+    pub fn end_sample(&self, requires_masks: bool) {
+        self.0.requires_masks.get_or_init(|| requires_masks);
     }
 
-    /// Returns the fields of a record that an edit by name seems to miss, each with a message.
-    pub(super) fn missed_by_edits<'a>(&self, input: &'a JqInput<'_>) -> Vec<(Miss<'a>, String)> {
-        let root = input.unguarded();
+    /// Returns why a mask seems to miss this record: each message with the field that would stay,
+    /// if that is known.
+    pub(super) fn missed_by_masks<'a>(
+        &self,
+        input: &'a JqInput<'_>,
+    ) -> Vec<(Option<Miss<'a>>, String)> {
+        let requires_masks = self.0.requires_masks.get();
         let mut missed = Vec::new();
-        for name in self.0.iter().filter(|name| name.mention.action != Action::Read) {
+        for name in self.0.names.iter().filter(|name| name.is_mask()) {
             let learns = name.lessons_left.load(Ordering::Relaxed) > 0;
-            let finding = name.search(input, &root, learns);
+            let finding = name.search(input, &input.unguarded(), learns);
             if learns && finding.is_present {
                 name.learn(&finding);
             }
+            let is_unseen = requires_masks.is_some() && !name.settle(&finding, input);
             for miss in finding.misses {
-                if !miss.is_beside_name && !name.excuses(&miss, finding.has_parent, input) {
+                if !miss.is_beside_name
+                    && !name.excuses(&miss, finding.has_parent, is_unseen, input)
+                {
                     let message = format!(
                         "the {} is absent, but {} is there and would stay; edit that too, or write \
                          {} to keep it",
@@ -144,8 +188,17 @@ impl NameCheck {
                         miss.describe(),
                         name.optional_form()
                     );
-                    missed.push((miss, message));
+                    missed.push((Some(miss), message));
                 }
+            }
+            if is_unseen && requires_masks == Some(&true) && input.record().value.is_some() {
+                let message = format!(
+                    "the {} is not in any record so far; correct the name, or write {} if it may \
+                     be absent",
+                    name.subject(),
+                    name.optional_form()
+                );
+                missed.push((None, message));
             }
         }
         missed
@@ -153,65 +206,72 @@ impl NameCheck {
 }
 
 impl Doubt {
-    /// Returns the error message. `records` says which records were searched.
+    /// Returns the message. `records` says which records were searched.
     pub fn message(&self, records: &str) -> String {
-        format!("the {} is not in {records}{}", self.subject, self.evidence)
+        format!("{} in {records}{}", self.claim, self.evidence)
     }
 }
 
 impl Name {
     fn new(mention: Mention, all: &[Mention]) -> Name {
         let is_anywhere = |it: &Mention| it.parent.contains(&Step::Descend);
-        // Reading `.email` does not show that `del(.emial)` is meant.
-        let is_evidence =
-            |it: &&Mention| mention.action != Action::Changed || it.action != Action::Read;
-        let mut neighbours = BTreeSet::new();
-        let mut is_named_elsewhere = false;
-        for other in all.iter().filter(is_evidence) {
-            if other.parent == mention.parent || is_anywhere(other) || is_anywhere(&mention) {
-                neighbours.insert(other.name.clone());
-            }
-            is_named_elsewhere |= other.name == mention.name && other.parent != mention.parent;
-        }
+        let is_neighbour = |other: &&Mention| {
+            // Reading `.email` does not show that `del(.emial)` is meant.
+            let is_evidence = mention.action != Action::Masked || other.action != Action::Read;
+            is_evidence
+                && (other.parent == mention.parent || is_anywhere(other) || is_anywhere(&mention))
+        };
+        let neighbours = all.iter().filter(is_neighbour).map(|it| it.name.clone()).collect();
         Name {
             mention,
-            neighbours: neighbours.into_iter().collect(),
-            is_named_elsewhere,
+            neighbours,
             is_found: AtomicBool::new(false),
             distinct: Mutex::default(),
             lessons_left: AtomicU32::new(LESSONS_MAX),
         }
     }
 
+    fn is_mask(&self) -> bool {
+        self.mention.action == Action::Masked
+    }
+
     /// A name in a reshaped value says nothing about the records, so only a mask checks it.
-    #[inline]
     fn is_settled(&self) -> bool {
         !self.mention.is_exact || self.is_found.load(Ordering::Relaxed)
     }
 
-    fn doubt(
-        &self,
-        index: usize,
-        finding: &Finding<'_>,
-        declaration: Declaration,
-        root: &Value<'_>,
-    ) -> Option<Doubt> {
+    /// Notes if the record or its schema has the name. Returns whether it is settled.
+    fn settle(&self, finding: &Finding<'_>, input: &JqInput<'_>) -> bool {
+        if !self.is_settled()
+            && (finding.is_present || self.declaration(input) == Declaration::Declared)
+        {
+            self.is_found.store(true, Ordering::Relaxed);
+        }
+        self.is_settled()
+    }
+
+    fn observe(&self, index: usize, input: &JqInput<'_>) -> Option<Doubt> {
         let Mention { name, action, .. } = &self.mention;
-        // A parent that is absent does not show which fields belong in it.
-        let is_evidence = |miss: &&Miss<'_>| match miss.likeness {
-            Likeness::Spelling | Likeness::Typo => true,
-            Likeness::Part => *action == Action::Changed && miss.value.as_str().is_some(),
-            Likeness::Elsewhere => finding.has_parent && !self.is_named_elsewhere,
-        };
-        let miss = finding.misses.iter().filter(is_evidence).min_by_key(|miss| miss.likeness);
+        let root = &input.unguarded();
+        let finding = self.search(input, root, true);
+        if finding.is_present {
+            self.learn(&finding);
+        }
+        if self.settle(&finding, input) {
+            return None;
+        }
+
+        let misses = finding.misses.iter();
+        let misses = misses.filter(|miss| self.is_mask() || miss.likeness <= Likeness::Typo);
         // A schema's path has no steps for the members that `.[]` takes from an object.
-        let is_lacking = declaration == Declaration::Lacking
+        let is_lacking = self.declaration(input) == Declaration::Lacking
             && *action != Action::Assigned
             && (finding.has_parent || self.passes_only_arrays(root));
-        let (mistake, similar) = match miss {
-            Some(miss) if miss.likeness == Likeness::Elsewhere => ("path", miss.describe()),
-            Some(miss) => ("name", miss.plain_name().to_owned()),
-            None if is_lacking => ("name", nearest(name, self.siblings(root))),
+        let similar = match misses.min_by_key(|miss| miss.likeness) {
+            Some(miss) if miss.likeness == Likeness::Elsewhere => miss.describe(),
+            Some(miss) => miss.name().to_owned(),
+            None if is_lacking => nearest(name, self.siblings(root)),
+            None if self.is_mask() && input.record().value.is_some() => String::new(),
             None => return None,
         };
         let mut evidence = if is_lacking { ", nor in its schema" } else { "" }.to_owned();
@@ -219,8 +279,13 @@ impl Name {
             evidence += &format!(" (nearest: {similar})");
         }
         let intent = if *action == Action::Assigned { "to add it" } else { "if it may be absent" };
-        let hint = format!("correct the {mistake}, or write {} {intent}", self.optional_form());
-        Some(Doubt { index, subject: self.subject(), evidence, hint })
+        Some(Doubt {
+            index,
+            claim: format!("the {} is not", self.subject()),
+            evidence,
+            hint: format!("correct the name, or write {} {intent}", self.optional_form()),
+            is_mask: self.is_mask(),
+        })
     }
 
     /// Notes that the similar fields of a record that has the name are other fields.
@@ -236,18 +301,21 @@ impl Name {
     }
 
     /// Returns whether a near miss in a record that lacks the name is known to be another field.
-    fn excuses(&self, miss: &Miss<'_>, has_parent: bool, input: &JqInput<'_>) -> bool {
+    fn excuses(
+        &self,
+        miss: &Miss<'_>,
+        has_parent: bool,
+        is_unseen: bool,
+        input: &JqInput<'_>,
+    ) -> bool {
         let is_distinct = || {
             self.distinct.lock().unwrap_or_else(PoisonError::into_inner).contains(&miss.describe())
         };
         let is_known = match miss.likeness {
-            Likeness::Part => true,
+            Likeness::Part => !is_unseen || miss.value.as_str().is_none(),
             Likeness::Spelling => false,
             Likeness::Typo => is_distinct(),
-            Likeness::Elsewhere => {
-                let is_moved = self.is_named_elsewhere && self.mention.action == Action::Assigned;
-                is_moved || (!has_parent && is_distinct())
-            }
+            Likeness::Elsewhere => !has_parent && is_distinct(),
         };
         let are_both_declared = || {
             self.declaration(input) == Declaration::Declared
@@ -269,22 +337,13 @@ impl Name {
         input.declares(&path)
     }
 
-    /// Returns what to call the name in a message. A field whose parent is unknown has no path.
+    /// Returns what to call the name in a message.
     fn subject(&self) -> String {
         let Mention { parent, name, form, .. } = &self.mention;
         if matches!(form, Form::Header | Form::HeaderName) {
             return format!("header '{name}'");
         }
-        let mut path = String::new();
-        for step in parent {
-            match step {
-                Step::Name(name) => path += &as_member(name),
-                Step::Each => path += "[]",
-                Step::Descend | Step::Entries => path.clear(),
-                Step::FromJson => path += " | fromjson | ",
-            }
-        }
-        format!("field {path}{}", as_member(name))
+        format!("field {}{}", path_of(parent), as_member(name))
     }
 
     fn optional_form(&self) -> String {
@@ -294,4 +353,18 @@ impl Name {
             Form::HeaderName => ".name? in the comparison".to_owned(),
         }
     }
+}
+
+/// Returns the expression for the steps. It omits those before an unknown place.
+fn path_of(steps: &[Step]) -> String {
+    let mut path = String::new();
+    for step in steps {
+        match step {
+            Step::Name(name) => path += &as_member(name),
+            Step::Each => path += "[]",
+            Step::Descend | Step::Entries => path.clear(),
+            Step::FromJson => path += " | fromjson | ",
+        }
+    }
+    path
 }

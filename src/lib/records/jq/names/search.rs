@@ -71,7 +71,8 @@ impl Name {
 
         // A null parent or an empty array does not show which fields belong in it.
         let is_parent_absent = !has_place && !self.mention.parent.contains(&Step::Each);
-        if (finding.has_parent || is_parent_absent) && (is_thorough || !finding.is_present) {
+        let may_be_elsewhere = self.is_mask() && (finding.has_parent || is_parent_absent);
+        if may_be_elsewhere && (is_thorough || !finding.is_present) {
             self.search_elsewhere(input, root, &mut finding);
         }
         if self.mention.parent.contains(&Step::Descend) && finding.is_present {
@@ -91,7 +92,7 @@ impl Name {
         let parent = &self.mention.parent;
         let wanted = self.mention.name.as_str();
         let is_exact = parent.iter().all(|step| matches!(step, Step::Name(_) | Step::Each));
-        // A new field is checked in every record, and the search is cheaper than the walk.
+        // The search is cheaper than the walk.
         let text = input.record().value.unwrap_or_default();
         if !is_exact
             || !parent[0].is_name("value")
@@ -178,12 +179,6 @@ impl Miss<'_> {
         self.path.last().and_then(Option::as_deref).unwrap_or_default()
     }
 
-    pub(super) fn plain_name(&self) -> &str {
-        // A header or a column often has a dot or a space, and is so much like the name that it
-        // reveals nothing.
-        if self.likeness == Likeness::Part && !is_plain(self.name()) { "" } else { self.name() }
-    }
-
     pub(super) fn names(&self) -> Vec<&str> {
         self.path.iter().filter_map(Option::as_deref).collect()
     }
@@ -199,7 +194,7 @@ impl Miss<'_> {
 }
 
 /// Calls `each` with the parts of `value` that the steps lead to, and with their paths.
-fn visit_at<'a>(
+pub(in crate::records::jq) fn visit_at<'a>(
     value: &Value<'a>,
     steps: &[Step],
     path: &mut Path<'a>,
@@ -208,7 +203,9 @@ fn visit_at<'a>(
     let Some((step, rest)) = steps.split_first() else { return each(value, path) };
     match step {
         Step::Name(name) => {
-            if let Some((name, child)) = value.entry(name) {
+            let is_headers = matches!(&path[..], [Some(only)] if **only == *"headers");
+            let entry = if is_headers { last_header(value, name) } else { value.entry(name) };
+            if let Some((name, child)) = entry {
                 path.push(Some(name));
                 visit_at(&child, rest, path, each);
                 path.pop();
@@ -231,4 +228,16 @@ fn visit_at<'a>(
         }
         Step::Entries => {}
     }
+}
+
+fn last_header<'a>(headers: &Value<'a>, wanted: &str) -> Option<(Text<'a>, Value<'a>)> {
+    let mut last = None;
+    headers.visit_children(&mut |_, header| {
+        if let Some(Value::String(name)) = header.member("name")
+            && *name == *wanted
+        {
+            last = header.member("value").map(|value| (name, value));
+        }
+    });
+    last
 }

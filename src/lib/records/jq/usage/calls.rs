@@ -8,7 +8,7 @@ use super::Action;
 use super::flow::{Flow, Step, Unit};
 use super::scope::Binding;
 use super::walk::{Context, Role, Walk};
-use crate::records::jq::syntax::{Term, TermId, items, literal_text};
+use crate::records::jq::syntax::{Term, items, literal_text};
 
 /// A reference to a variable that no shell has expanded.
 static VARIABLE: LazyLock<Regex> = LazyLock::new(|| {
@@ -61,7 +61,8 @@ impl<'t> Walk<'t> {
     ) -> Flow {
         let input = cx.input;
         match (name, arguments) {
-            ("empty" | "true" | "false" | "null" | "not" | "type" | "env", []) => {}
+            ("empty" | "true" | "false" | "null" | "not" | "type", []) => {}
+            ("env", []) => return Flow::ENVIRONMENT,
             ("now", []) => return Flow { unit: Some(Unit::Seconds), ..Flow::COMPUTED },
             ("values" | "nulls" | "booleans" | "numbers" | "strings", [])
             | ("objects" | "arrays" | "iterables" | "scalars", []) => return input.clone(),
@@ -92,12 +93,12 @@ impl<'t> Walk<'t> {
             ("IN", [candidates]) => {
                 self.consume(input);
                 self.operand(candidates, cx);
-                self.equate((TermId::of(whole), true), input, candidates, cx);
+                self.equate(input, candidates, cx);
             }
             ("IN", [subject, candidates]) => {
                 let flow = self.operand(subject, cx);
                 self.operand(candidates, cx);
-                self.equate((TermId::of(subject), false), &flow, candidates, cx);
+                self.equate(&flow, candidates, cx);
             }
             _ => {
                 self.consume(input);
@@ -118,10 +119,16 @@ impl<'t> Walk<'t> {
         let input = cx.input;
         let children = input.below(&Step::Each);
         match (name, arguments) {
-            ("del", [paths]) => drop(self.edit(whole, paths, cx.to(Action::Changed))),
+            ("del", [paths]) => {
+                let start = self.usage.mentions.len();
+                let target = self.edit(whole, paths, cx.to(Action::Changed));
+                self.mask(&target, start);
+            }
             ("delpaths", [Term::Arr(Some(paths))]) => {
                 for path in items(paths) {
-                    self.path_value(path, cx.to(Action::Changed));
+                    let start = self.usage.mentions.len();
+                    let target = self.path_value(path, cx.to(Action::Changed));
+                    self.mask(&target, start);
                 }
             }
             ("setpath", [path, new]) => {
@@ -152,9 +159,6 @@ impl<'t> Walk<'t> {
             }
             ("walk", [body]) => return self.rebuild(body, cx),
             ("with_entries", [body]) => {
-                for place in &input.places {
-                    self.note_edit_within(place);
-                }
                 let entries = input.below(&Step::Entries).below(&Step::Each);
                 let edited = self.operand(body, cx.on(&entries));
                 return self.object_of(edited.above(&Step::Each));
@@ -168,7 +172,12 @@ impl<'t> Walk<'t> {
                 self.unknown(arguments, cx.on(&parts));
                 return if name == "paths" { Flow::COMPUTED } else { parts };
             }
+            ("match" | "capture" | "scan", _) => {
+                self.usage.searches = true;
+                return self.unknown(arguments, cx);
+            }
             ("hmac", [key]) => {
+                self.open_hashes_count += 1;
                 let texts = cx.scope.texts(key).unwrap_or_default();
                 if let Some(found) = texts.iter().find_map(|text| VARIABLE.captures(text)) {
                     self.note_mistake(format!(
@@ -209,9 +218,6 @@ impl<'t> Walk<'t> {
     /// Visits `walk(body)`.
     fn rebuild(&mut self, body: &'t Term<'t>, cx: Context<'_, 't>) -> Flow {
         let parts = self.descend(cx.input);
-        for place in &parts.places {
-            self.note_edit_within(place);
-        }
         let rebuilt = self.operand(body, cx.on(&parts));
         let keeps_names = rebuilt.places.iter().all(|place| parts.places.contains(place))
             && !self.has_renamed(&parts.below(&Step::Entries));

@@ -6,6 +6,8 @@ pub(super) struct Flow {
     pub places: Vec<Place>,
     /// Set if they are times.
     pub unit: Option<Unit>,
+    /// Whether one of them can be `env`.
+    pub is_environment: bool,
 }
 
 /// A part of the record.
@@ -36,14 +38,15 @@ pub(super) enum Unit {
 }
 
 impl Flow {
-    pub const COMPUTED: Flow = Flow { places: Vec::new(), unit: None };
+    pub const COMPUTED: Flow = Flow { places: Vec::new(), unit: None, is_environment: false };
+    pub const ENVIRONMENT: Flow = Flow { places: Vec::new(), unit: None, is_environment: true };
 
     pub fn record() -> Flow {
         Flow::at(vec![Place { steps: Vec::new(), is_exact: true }])
     }
 
     pub fn at(places: Vec<Place>) -> Flow {
-        Flow { places, unit: None }
+        Flow { places, ..Flow::COMPUTED }
     }
 
     /// Returns whether no value is another part than the record itself.

@@ -19,7 +19,7 @@ use jaq_core::load::parse::BinaryOp;
 use self::flow::Flow;
 pub(super) use self::flow::Step;
 use self::walk::Walk;
-use super::expect::Expected;
+use super::expect::Expectation;
 use super::syntax::{Term, TermId, items};
 use crate::schema::Fields;
 
@@ -34,13 +34,15 @@ pub(super) struct Usage {
     pub members: BTreeSet<String>,
     /// Each use of a field or header by name, in the order of the text.
     pub mentions: Vec<Mention>,
-    /// Whether it edits members of the value, or searches the value for parts to edit.
-    pub edits_within_value: bool,
+    /// The environment variables that it names, in the order of the text.
+    pub variables: Vec<String>,
+    /// Whether it calls `match`, `capture` or `scan`, which have a result only for a match.
+    pub searches: bool,
     /// Whether it makes the key from the value, and never tests whether that is null.
     pub takes_key_from_value: bool,
     /// The first mistake that no record is needed for.
     pub mistake: Option<String>,
-    /// The terms whose outputs are compared with something of a known type.
+    /// The fields that are compared with something of a known type.
     pub expectations: Vec<Expectation>,
     /// For each edit and each path that it edits, whether that is always within the value.
     pub value_edits: HashMap<TermId, bool>,
@@ -74,23 +76,24 @@ pub(super) enum Form {
     HeaderName,
 }
 
-/// What an expression does with a name.
+/// What an expression does with a name. Of several uses, the greatest counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Action {
     Read,
+    /// It is on the path of an update or a deletion.
+    Changed,
     /// It may be meant to add the field.
     Assigned,
-    /// Deleted or updated.
-    Changed,
+    /// `del` removes it, or `hmac` gets it.
+    Masked,
 }
 
-/// A field that is compared with something of a known type.
-pub(super) struct Expectation {
-    pub term: TermId,
-    /// Whether the field is the input of the term, not its output.
-    pub is_input: bool,
-    pub expected: Expected,
-    place: Vec<Step>,
+impl Mention {
+    /// Returns whether the steps lead to this field, or to its items.
+    fn is_end_of(&self, steps: &[Step]) -> bool {
+        let Some([own, rest @ ..]) = steps.strip_prefix(&self.parent[..]) else { return false };
+        own.is_name(&self.name) && rest.iter().all(|step| *step == Step::Each)
+    }
 }
 
 impl Usage {
@@ -100,13 +103,9 @@ impl Usage {
         let mut usage = walk.finish(&results);
 
         // An expression that compares a field with two types expects both.
-        let all =
-            Vec::from_iter(usage.expectations.iter().map(|it| (it.place.clone(), it.expected)));
+        let all = usage.expectations.clone();
         usage.expectations.retain(|own| {
-            let conflicts = |(place, other): &(Vec<Step>, Expected)| {
-                *place == own.place && other.excludes(own.expected)
-            };
-            !all.iter().any(conflicts)
+            !all.iter().any(|it| it.place == own.place && it.expected.excludes(own.expected))
         });
         usage
     }

@@ -54,6 +54,12 @@ impl<'t> Scope<'t> {
                     let (Binding::Variable(_, texts), _) = self.find(name, 0)? else { return None };
                     found.extend(texts.as_ref()?);
                 }
+                Term::Call(name, arguments) if arguments.is_empty() => {
+                    let (Binding::Parameter(term, scope), _) = self.find(name, 0)? else {
+                        return None;
+                    };
+                    found.extend(scope.texts(term)?);
+                }
                 // The parser has turned `(X) as` into `(X | .) as`.
                 Term::BinOp(inner, BinaryOp::Pipe(None), next) if matches!(**next, Term::Id) => {
                     found.extend(self.texts(inner)?);

@@ -9,10 +9,10 @@ use jaq_core::path::{Opt, Part};
 
 use super::flow::{Flow, Place, Step, Unit};
 use super::scope::{Binding, Scope};
-use super::{Action, Expectation, Form, Mention, Usage};
-use crate::records::jq::expect::Expected;
+use super::{Action, Form, Mention, Usage};
+use crate::records::jq::expect::{Expectation, Expected};
 use crate::records::jq::input::{HEADER_MEMBERS, MEMBERS};
-use crate::records::jq::names::likeness;
+use crate::records::jq::names::likeness::{Likeness, as_member};
 use crate::records::jq::stack::StackBase;
 use crate::records::jq::syntax::{Term, TermId, items, literal_text};
 use crate::schema::Fields;
@@ -35,6 +35,8 @@ pub(super) struct Walk<'t> {
     created: Vec<&'t str>,
     /// The functions that are being visited.
     pub calls: Vec<&'t Def<&'t str>>,
+    /// The calls of `hmac` whose field is not known yet.
+    pub open_hashes_count: usize,
     /// How often something has been computed from the value so far.
     value_uses_count: usize,
     tests_for_tombstones: bool,
@@ -85,7 +87,8 @@ impl<'t> Walk<'t> {
             shown: Fields::NONE,
             members: BTreeSet::new(),
             mentions: Vec::new(),
-            edits_within_value: false,
+            variables: Vec::new(),
+            searches: false,
             takes_key_from_value: false,
             mistake: None,
             expectations: Vec::new(),
@@ -97,6 +100,7 @@ impl<'t> Walk<'t> {
             replaced: Vec::new(),
             created: Vec::new(),
             calls: Vec::new(),
+            open_hashes_count: 0,
             value_uses_count: 0,
             tests_for_tombstones: false,
             visits_count: 0,
@@ -137,6 +141,7 @@ impl<'t> Walk<'t> {
             Term::Break(_) | Term::Arr(None) | Term::Num(_) => Flow::COMPUTED,
             Term::Var(name) => match cx.scope.find(name, 0) {
                 Some((Binding::Variable(flow, _), _)) => flow.clone(),
+                None if *name == "$ENV" => Flow::ENVIRONMENT,
                 _ => Flow::COMPUTED,
             },
             Term::Label(_, body) => self.visit(body, cx),
@@ -241,8 +246,6 @@ impl<'t> Walk<'t> {
     fn object(&mut self, members: &'t [(Term<'t>, Option<Term<'t>>)], cx: Context<'_, 't>) -> Flow {
         for (key, value) in members {
             let name = literal_text(key);
-            let cx =
-                if name == Some("headers") { Context { role: Role::Chooses, ..cx } } else { cx };
             match (key, value) {
                 (Term::Var(_), None) => drop(self.operand(key, cx)),
                 // `{id}` is short for `{id: .id}`.
@@ -410,6 +413,9 @@ impl<'t> Walk<'t> {
 
     fn member(&mut self, parent: &Flow, name: &'t str, cx: Context<'_, 't>) -> Flow {
         let action = if let Role::Acts(action) = cx.role { action } else { Action::Read };
+        if parent.is_environment {
+            self.usage.variables.push(name.to_owned());
+        }
         if parent.places.iter().all(|place| !place.is_exact) && !self.created.contains(&name) {
             let anywhere = Place { steps: vec![Step::Descend], is_exact: false };
             self.mention(&anywhere, name, Form::Member, action, cx.is_optional);
@@ -476,9 +482,6 @@ impl<'t> Walk<'t> {
         if parent.steps.is_empty() || parent.steps.contains(&Step::Entries) {
             return;
         }
-        if action != Action::Read {
-            self.note_edit_within(parent);
-        }
         self.usage.mentions.push(Mention {
             parent: parent.steps.clone(),
             name: name.to_owned(),
@@ -489,9 +492,30 @@ impl<'t> Walk<'t> {
         });
     }
 
-    pub fn note_edit_within(&mut self, place: &Place) {
-        let may_be_value = place.is_in("value") || place.steps.first() == Some(&Step::Descend);
-        self.usage.edits_within_value |= may_be_value && !place.steps.contains(&Step::FromJson);
+    /// Marks the names at which `target` ends as masked. Its own mentions begin at `start`. Returns
+    /// whether it has such a name.
+    pub fn mask(&mut self, target: &Flow, start: usize) -> bool {
+        let mentions = &mut self.usage.mentions;
+        // No place leads to a name that a condition chooses, or to one in a reshaped value.
+        let has_no_place =
+            |it: &Mention| !it.is_exact || matches!(it.form, Form::EntryKey | Form::HeaderName);
+        let mut masked = Vec::from_iter(start..mentions.len());
+        masked.retain(|at| mentions[*at].action == Action::Changed && has_no_place(&mentions[*at]));
+        for place in &target.places {
+            let last = mentions.iter().rposition(|it| it.is_end_of(&place.steps));
+            masked.extend(last.filter(|at| mentions[*at].action != Action::Assigned));
+        }
+        for at in &masked {
+            mentions[*at].action = Action::Masked;
+        }
+        !masked.is_empty()
+    }
+
+    /// Masks `input` if `hmac` has been called on it since `open_count` calls were open.
+    fn mask_if_hashed(&mut self, input: &Flow, start: usize, open_count: usize) {
+        if self.open_hashes_count > open_count && self.mask(input, start) {
+            self.open_hashes_count = open_count;
+        }
     }
 
     fn operation(
@@ -507,7 +531,10 @@ impl<'t> Walk<'t> {
             }
             BinaryOp::Pipe(None) => {
                 let first = self.visit(left, cx);
-                self.visit(right, cx.on(&first))
+                let open_count = self.open_hashes_count;
+                let output = self.visit(right, cx.on(&first));
+                self.mask_if_hashed(&first, self.usage.mentions.len(), open_count);
+                output
             }
             BinaryOp::Comma | BinaryOp::Alt => self.visit_all(&[left, right], cx),
             BinaryOp::And | BinaryOp::Or => {
@@ -519,8 +546,8 @@ impl<'t> Walk<'t> {
                 let second = self.operand(right, cx);
                 self.relate((left, &first), (right, &second));
                 if matches!(operator, Cmp::Eq | Cmp::Ne) {
-                    self.equate((TermId::of(left), false), &first, right, cx);
-                    self.equate((TermId::of(right), false), &second, left, cx);
+                    self.equate(&first, right, cx);
+                    self.equate(&second, left, cx);
                 }
                 Flow::COMPUTED
             }
@@ -563,12 +590,15 @@ impl<'t> Walk<'t> {
     ) {
         let is_update = matches!(operator, BinaryOp::Update | BinaryOp::UpdateMath(_));
         let action = if is_update { Action::Changed } else { Action::Assigned };
+        let start = self.usage.mentions.len();
         let target = self.edit(whole, paths, cx.to(action));
-        let is_in_headers = target.places.iter().any(|place| place.is_in("headers"));
-        let role = if is_in_headers { Role::Chooses } else { Role::Acts(Action::Read) };
         let input = if matches!(operator, BinaryOp::Update) { &target } else { cx.input };
         let is_key = target.places.iter().any(|place| place.is_in("key"));
-        let new = self.new_content(operand, Context { role, ..cx.on(input) }, is_key);
+        let open_count = self.open_hashes_count;
+        let new = self.new_content(operand, cx.on(input).to(Action::Read), is_key);
+        if matches!(operator, BinaryOp::Update) {
+            self.mask_if_hashed(&target, start, open_count);
+        }
         let is_reshaped = match operator {
             BinaryOp::UpdateMath(operator) => {
                 self.merge(&target, *operator, operand, cx);
@@ -603,9 +633,6 @@ impl<'t> Walk<'t> {
             let is_in_value = cx.input.is_record() && target.is_in_value();
             *self.usage.value_edits.entry(TermId::of(path)).or_insert(true) &= is_in_value;
             are_all_in_value &= is_in_value;
-            for place in target.places.iter().filter(|it| it.steps.contains(&Step::Descend)) {
-                self.note_edit_within(place);
-            }
             targets.push(target);
         }
         *self.usage.value_edits.entry(TermId::of(whole)).or_insert(true) &= are_all_in_value;
@@ -643,23 +670,14 @@ impl<'t> Walk<'t> {
                 || matches!(term, Term::Num(it) if it.parse().is_ok_and(|it| SECONDS_RANGE.contains(&it)));
             match other.unit {
                 Some(Unit::Milliseconds) if is_in_seconds => self.note_mistake(MIXED_UNITS),
-                Some(Unit::Seconds) => {
-                    self.expect((TermId::of(term), false), own, Expected::Seconds)
-                }
+                Some(Unit::Seconds) => self.expect(own, Expected::Seconds),
                 Some(Unit::Milliseconds) | None => {}
             }
         }
     }
 
-    /// Notes that `subject` is tested for equality with the outputs of `other`. It is the output of
-    /// a term, or its input if the flag is set.
-    pub fn equate(
-        &mut self,
-        term: (TermId, bool),
-        subject: &Flow,
-        other: &'t Term<'t>,
-        cx: Context<'_, 't>,
-    ) {
+    /// Notes that `subject` is tested for equality with the outputs of `other`.
+    pub fn equate(&mut self, subject: &Flow, other: &'t Term<'t>, cx: Context<'_, 't>) {
         let is_value = |place: &Place| place.steps.len() == 1 && place.is_in("value");
         self.tests_for_tombstones |=
             matches!(other, Term::Call("null", _)) && subject.places.iter().any(is_value);
@@ -668,8 +686,7 @@ impl<'t> Walk<'t> {
             if matches!(other, Term::Arr(_)) {
                 self.note_mistake("a name never equals an array; write IN(\"a\", \"b\")");
             }
-            let is_read = form == Form::HeaderName && cx.role == Role::Acts(Action::Read);
-            let action = if is_read { Action::Read } else { Action::Changed };
+            let action = if cx.role == Role::Chooses { Action::Changed } else { Action::Read };
             let holder = Place { steps: steps.to_vec(), is_exact: true };
             for name in cx.scope.texts(other).unwrap_or_default() {
                 self.mention(&holder, name, form, action, false);
@@ -677,18 +694,16 @@ impl<'t> Walk<'t> {
         }
         for literal in items(other) {
             if let Some(expected) = Expected::like(literal) {
-                self.expect(term, subject, expected);
+                self.expect(subject, expected);
             }
         }
     }
 
-    fn expect(&mut self, (term, is_input): (TermId, bool), subject: &Flow, expected: Expected) {
+    fn expect(&mut self, subject: &Flow, expected: Expected) {
         for place in subject.places.iter().filter(|place| place.is_field()) {
-            let place = place.steps.clone();
-            let is_same =
-                |it: &Expectation| it.term == term && it.expected == expected && it.place == place;
-            if !self.usage.expectations.iter().any(is_same) {
-                self.usage.expectations.push(Expectation { term, is_input, expected, place });
+            let expectation = Expectation { place: place.steps.clone(), expected };
+            if !self.usage.expectations.contains(&expectation) {
+                self.usage.expectations.push(expectation);
             }
         }
     }
@@ -702,6 +717,7 @@ pub(super) fn union(flows: impl IntoIterator<Item = Flow>) -> Flow {
         if union.unit != flow.unit {
             union.unit = None;
         }
+        union.is_environment |= flow.is_environment;
         for place in flow.places {
             if !union.places.contains(&place) {
                 union.places.push(place);
@@ -725,11 +741,12 @@ fn holder_of_name(steps: &[Step]) -> Option<(&[Step], Form)> {
 }
 
 fn missing_member(name: &str) -> String {
-    match MEMBERS.iter().find(|member| likeness::resembles(name, member)) {
+    let is_like = |member| Likeness::of(name, member).is_some_and(|it| it <= Likeness::Typo);
+    match MEMBERS.iter().find(|member| is_like(member)) {
         Some(member) => format!("a record has no member '{name}' (nearest: {member})"),
         None => format!(
             "a record has no member '{name}'; fields are below .value, as in .value{}",
-            likeness::as_member(name)
+            as_member(name)
         ),
     }
 }

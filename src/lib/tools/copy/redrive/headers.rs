@@ -44,7 +44,7 @@ pub struct ErrorHeaders<'a> {
     cause: Option<&'a [u8]>,
     /// The end of what the command of `klog consume --exec` wrote to stderr.
     pub stderr: Option<&'a [u8]>,
-    /// The id of the original's cluster, if a copy has written the dead letter to another one.
+    /// The id of the original's cluster, if a copy by release 0.3.0 wrote the dead letter to another.
     pub cluster: Option<&'a [u8]>,
 }
 

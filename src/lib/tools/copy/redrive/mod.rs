@@ -19,8 +19,9 @@ use crate::records::binary_headers::number;
 use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
 use crate::tools::read::blocking::read_records;
+use crate::tools::read::pipeline::Progress;
 use crate::tools::write::job::ProgressStore;
-use crate::tools::{ToolError, ToolErrorKind};
+use crate::tools::{Endpoint, Silent, ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use destination::Destination;
 pub(crate) use headers::{ErrorHeaders, is_error_header};
@@ -60,6 +61,12 @@ pub struct RedriveRules {
 }
 
 impl RedriveParams {
+    /// Returns whether earlier runs have sent records. [`Redrive::plan`] reports a failure.
+    pub fn progress(&self, endpoint: Endpoint<'_>) -> Progress {
+        let entries = self.ledger_store().peek(endpoint, &Silent).unwrap_or_default();
+        if entries.is_empty() { Progress::None } else { Progress::Advanced }
+    }
+
     fn ledger_store(&self) -> ProgressStore {
         ProgressStore::ledger(&self.topic, self.progress_topic.as_ref())
     }

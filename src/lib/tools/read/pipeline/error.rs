@@ -60,9 +60,9 @@ pub enum PipelineErrorKind {
     Unmappable,
     /// A result still has data that its expression is meant to hide. The message quotes none.
     Unmasked,
-    /// An expression uses a field or header that seems to be misspelled.
+    /// An expression seems to misspell a name, or to compare a field with the wrong type.
     UnknownField {
-        /// Says how to accept the name.
+        /// Says how to correct or accept it.
         hint: String,
     },
 }

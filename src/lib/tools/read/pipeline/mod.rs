@@ -24,7 +24,7 @@ use decode::Decoder;
 pub use decode::{Decodings, Nesting};
 pub use error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind};
 pub use expression::Expression;
-use names::Names;
+pub use names::{Progress, Survey};
 pub use needs::{Need, Needs};
 pub use reshape::Map;
 pub use select::{KeyFilter, Sample, Selection};
@@ -48,8 +48,6 @@ pub struct Pipeline {
     pub output_fields: Fields,
     /// The schema that the values will get, if they are input.
     pub value_schema: Option<Schema>,
-    /// Whether the names in expressions stay unchecked.
-    pub trusts_names: bool,
 }
 
 /// How a selected record is decoded for the caller.
@@ -94,7 +92,7 @@ impl Pipeline {
             }
         }
         let decoder = Decoder::new(&pipeline);
-        Worker { names: Names::of(&pipeline), pipeline, decoder, problems: Vec::new() }
+        Worker { pipeline, decoder, problems: Vec::new() }
     }
 
     /// Notes that the caller runs an expression on each selected record.
@@ -112,15 +110,6 @@ impl Pipeline {
         // The caller's expressions run on other records than those of the topic.
         self.output_names.clear();
         self.map = Some(map);
-    }
-
-    /// Returns the check of each expression's names, with its flag.
-    pub(super) fn name_checks(&self) -> impl Iterator<Item = (&'static str, &NameCheck)> {
-        let map = self.map.iter().map(|map| &map.expression);
-        let stages = self.selection.conditions.iter().chain(map);
-        let own = stages.map(|expression| (expression.name, expression.filter.name_check()));
-        let all = own.chain(self.output_names.iter().map(|(flag, check)| (*flag, check)));
-        all.take(if self.trusts_names { 0 } else { usize::MAX })
     }
 
     /// Returns the part of a value that the conditions use, and the caller unless it uses all.
@@ -141,7 +130,7 @@ impl Pipeline {
     /// Returns a pipeline that maps the tombstone of any record that this one selects, or `None` if
     /// the key and the position alone decide about a record. It skips bad records.
     pub fn for_tombstones(&self) -> Option<Pipeline> {
-        let mut pipeline = Pipeline { on_error: OnError::Skip, trusts_names: true, ..self.clone() };
+        let mut pipeline = Pipeline { on_error: OnError::Skip, ..self.clone() };
         let mut is_relaxed = pipeline.selection.relax();
         if let Some(map) = &mut pipeline.map {
             is_relaxed |= map.relax();
@@ -179,7 +168,6 @@ impl<'a> Selected<'a> {
 pub struct Worker {
     pipeline: Pipeline,
     decoder: Decoder,
-    names: Names,
     problems: Vec<Problem>,
 }
 
@@ -264,27 +252,6 @@ impl Worker {
         result.or_else(|error| self.skip_or_fail(error).map(|()| Vec::new()))
     }
 
-    /// Notes what a record says about the names in the expressions, without a verdict. All workers
-    /// of the pipeline learn of the names that it has.
-    pub fn survey(&mut self, record: &RecordView<'_>) {
-        self.names.observe(record, &mut self.decoder);
-    }
-
-    /// Returns whether every name was in some record or schema.
-    pub fn has_found_names(&self) -> bool {
-        self.names.are_settled()
-    }
-
-    /// Returns whether [`Worker::verify_names`] would fail.
-    pub(super) fn doubts_names(&self) -> bool {
-        self.names.has_doubts()
-    }
-
-    /// Fails if the surveyed records show that a name is wrong. `records` says which they are.
-    pub fn verify_names(&mut self, records: &str) -> Result<(), PipelineError> {
-        self.names.verify(records)
-    }
-
     /// Returns the problems of the last record, which did not end the run.
     pub fn problems(&self) -> &[Problem] {
         &self.problems
@@ -296,11 +263,8 @@ impl Worker {
     }
 
     fn select_for_output(&mut self, record: &RecordView<'_>) -> Result<bool, PipelineError> {
-        let Worker { pipeline, decoder, names, problems } = self;
+        let Worker { pipeline, decoder, problems } = self;
         problems.clear();
-        if !names.are_settled() {
-            names.check(record, decoder)?;
-        }
         decoder.start(record, problems)?;
         let is_selected = pipeline.selection.matches(record, decoder, problems)?;
         if !is_selected {

@@ -1,21 +1,20 @@
-//! Shows records to the [name checks](NameCheck) of all expressions of a pipeline.
+//! Shows a sample of records to the [checks](NameCheck) of all expressions of a pipeline, and
+//! decides whether a likely mistake stops the run.
 
 use super::Pipeline;
 use super::decode::{Decoder, Nesting};
-use super::error::{PipelineError, PipelineErrorKind, at};
+use super::error::{PipelineError, PipelineErrorKind};
 use super::needs::{Need, Needs};
 use crate::records::jq::{Doubt, JqInput, NameCheck};
 use crate::records::record::RecordView;
+use crate::tools::Reporter;
+use crate::types::Offset;
 
-/// A name that stays absent would slow down every record. So after this many, only a sample counts.
-const ALL_RECORDS_COUNT: u64 = 10_000;
-const SAMPLE_INTERVAL: u64 = 256;
-
-/// The expressions that have a name which no record has had yet.
+/// What the records so far say about the expressions of a pipeline.
 #[derive(Debug)]
-pub(super) struct Names {
+pub struct Survey {
+    decoder: Decoder,
     unsettled: Vec<Unsettled>,
-    records_count: u64,
 }
 
 #[derive(Debug)]
@@ -26,47 +25,54 @@ struct Unsettled {
     doubts: Vec<Doubt>,
 }
 
-impl Names {
-    pub fn of(pipeline: &Pipeline) -> Names {
-        let checks = pipeline.name_checks().filter(|(_, check)| !check.is_settled());
-        let unsettled = checks.map(|(flag, check)| Unsettled {
-            flag,
-            check: check.clone(),
-            doubts: Vec::new(),
-        });
-        Names { unsettled: unsettled.collect(), records_count: 0 }
+/// What earlier runs of a group or job have stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    /// Nothing, so this is the first run.
+    None,
+    /// They have passed no record, which leaves a mask untried.
+    AtStart,
+    /// They have passed records.
+    Advanced,
+}
+
+impl Progress {
+    /// Returns the progress of a run that resumes from these offsets.
+    pub fn of(offsets: impl IntoIterator<Item = Offset>) -> Progress {
+        match offsets.into_iter().max() {
+            None => Progress::None,
+            Some(Offset::ZERO) => Progress::AtStart,
+            Some(_) => Progress::Advanced,
+        }
+    }
+}
+
+impl Survey {
+    /// Starts without a record. The workers of the pipeline learn what it finds.
+    pub fn new(pipeline: &Pipeline) -> Survey {
+        let map = pipeline.map.iter().map(|map| &map.expression);
+        let stages = pipeline.selection.conditions.iter().chain(map);
+        let own = stages.map(|stage| (stage.name, stage.filter.name_check().clone()));
+        let all = own.chain(pipeline.output_names.iter().cloned());
+        let checks = all.filter(|(_, check)| !check.is_settled());
+        let unsettled = checks.map(|(flag, check)| Unsettled { flag, check, doubts: Vec::new() });
+        Survey { decoder: pipeline.worker().decoder, unsettled: unsettled.collect() }
     }
 
-    #[inline]
-    pub fn are_settled(&self) -> bool {
+    /// Returns whether no further record is needed.
+    pub fn is_settled(&self) -> bool {
         self.unsettled.is_empty()
     }
 
-    pub fn has_doubts(&self) -> bool {
+    pub(crate) fn has_doubts(&self) -> bool {
         self.unsettled.iter().any(|it| !it.doubts.is_empty())
     }
 
-    /// Fails if a record of the run has evidence against a name.
-    #[inline(never)]
-    pub fn check(
-        &mut self,
-        record: &RecordView<'_>,
-        decoder: &mut Decoder,
-    ) -> Result<(), PipelineError> {
-        self.records_count += 1;
-        if self.records_count > ALL_RECORDS_COUNT
-            && !self.records_count.is_multiple_of(SAMPLE_INTERVAL)
-        {
-            return Ok(());
-        }
-        self.observe(record, decoder);
-        if self.has_doubts() { self.verify(&format!("the record{}", at(record))) } else { Ok(()) }
-    }
-
-    /// Notes what a record says about the names. One that cannot be decoded says nothing.
-    pub fn observe(&mut self, record: &RecordView<'_>, decoder: &mut Decoder) {
+    /// Notes what a record says. One that cannot be decoded says nothing.
+    pub fn observe(&mut self, record: &RecordView<'_>) {
+        let Survey { decoder, unsettled } = self;
         let need = |member| {
-            let is_needed = self.unsettled.iter().any(|it| it.check.looks_into(member));
+            let is_needed = unsettled.iter().any(|it| it.check.looks_into(member));
             if is_needed { Need::Passed } else { Need::Unused }
         };
         let needs = Needs { key: need("key"), value: need("value") };
@@ -79,20 +85,36 @@ impl Names {
         let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut headers);
         let declares = |path: &[&str]| decoder.declares(record, path);
         let input = JqInput::new(&view, embed).with_schema(&declares);
-        for Unsettled { check, doubts, .. } in &mut self.unsettled {
+        for Unsettled { check, doubts, .. } in unsettled.iter_mut() {
             check.observe(&input, doubts);
         }
-        self.unsettled.retain(|it| !it.check.is_settled());
+        unsettled.retain(|it| !it.check.is_settled());
     }
 
-    /// Fails on the first doubt, and forgets all. `records` says which records were searched.
-    pub fn verify(&mut self, records: &str) -> Result<(), PipelineError> {
-        let mut first = None;
-        for Unsettled { flag, doubts, .. } in &mut self.unsettled {
-            first = first.or(doubts.drain(..).next().map(|doubt| (*flag, doubt)));
+    /// Fails on a likely mistake in a first run, and warns of one in a later run. `records` says
+    /// which records were observed.
+    pub fn judge(
+        self,
+        records: &str,
+        progress: Progress,
+        reporter: &dyn Reporter,
+    ) -> Result<(), PipelineError> {
+        let requires_masks = progress != Progress::Advanced;
+        let mut warning = None;
+        for Unsettled { flag, check, doubts } in self.unsettled {
+            check.end_sample(requires_masks);
+            for doubt in doubts {
+                let message = format!("{flag}: {}", doubt.message(records));
+                if progress == Progress::None || (doubt.is_mask && requires_masks) {
+                    let kind = PipelineErrorKind::UnknownField { hint: doubt.hint };
+                    return Err(PipelineError { kind, message });
+                }
+                warning.get_or_insert(message);
+            }
         }
-        let Some((flag, doubt)) = first else { return Ok(()) };
-        let message = format!("{flag}: {}", doubt.message(records));
-        Err(PipelineError { kind: PipelineErrorKind::UnknownField { hint: doubt.hint }, message })
+        if let Some(warning) = warning {
+            reporter.warn(&warning);
+        }
+        Ok(())
     }
 }

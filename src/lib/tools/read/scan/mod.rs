@@ -19,7 +19,7 @@ use super::backward_search::{Page, Timestamps};
 use super::blocking::for_each_before;
 use super::pipeline::{
     KeyFilter, Need, Needs, OnError, Pipeline, PipelineError, Presentation, Problem, ProblemKind,
-    Selection, Worker,
+    Progress, Selection, Worker,
 };
 use super::source::{Ranges, Source};
 use super::survey;
@@ -202,7 +202,8 @@ impl Scanner {
         }
         let client = limit.wait(client)??;
         let topics = std::slice::from_ref(topic);
-        limit.wait(Box::pin(survey::check_names(&client, topics, &pipeline, &Silent)))??;
+        let survey = limit.wait(Box::pin(survey::sample(&client, topics, &pipeline)))?;
+        survey.judge(&survey::records_of(topics), Progress::None, &Silent)?;
         Ok(Scanner {
             source: Source::new(Consumer::new(&client), &Silent),
             client,

@@ -23,7 +23,7 @@ pub struct Feed<'a> {
 impl<'a> Feed<'a> {
     pub fn open(options: &'a Options) -> io::Result<Feed<'a>> {
         Ok(Feed {
-            printer: Printer::new(options, false),
+            printer: Printer::for_exec(options),
             stdout: TrackedStdout::open(true)?,
             finished_count: 0,
         })

@@ -235,7 +235,7 @@ impl<'a> Processor<'a> {
             let offsets = batch[0].offset()..=batch[count - 1].offset();
             Invocation::for_batch(tp, &offsets, count, delivery.delivery_count, input)
         } else {
-            let record = &batch[0].queued.record;
+            let record = batch[0].edited.as_ref().unwrap_or(&batch[0].queued.record);
             record.with_view(|view| Invocation::for_record(view, delivery.delivery_count, input))
         };
         self.jobs.start_command(tp, &invocation, self.partitions[tp].describe(tp))

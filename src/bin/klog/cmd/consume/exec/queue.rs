@@ -58,6 +58,8 @@ pub struct FormattedRecord {
     pub queued: QueuedRecord,
     /// What the command gets on its stdin.
     pub input: Vec<u8>,
+    /// With `--map`, the record that the command's variables describe.
+    pub edited: Option<OwnedRecord>,
 }
 
 impl FormattedRecord {
@@ -66,7 +68,8 @@ impl FormattedRecord {
     }
 
     fn bytes_len(&self) -> usize {
-        self.queued.record.bytes_len() + self.input.len()
+        let edited_len = self.edited.as_ref().map_or(0, OwnedRecord::bytes_len);
+        self.queued.record.bytes_len() + self.input.len() + edited_len
     }
 }
 
@@ -181,7 +184,7 @@ impl PartitionQueue {
         if self.batch.is_empty() {
             self.batch_since = Instant::now();
         }
-        let formatted = FormattedRecord { queued, input };
+        let formatted = FormattedRecord { queued, input, edited: printer.edited.take() };
         self.batch_bytes += formatted.bytes_len();
         self.batch.push_back(formatted);
     }

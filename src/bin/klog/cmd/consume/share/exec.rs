@@ -190,10 +190,12 @@ impl Workers<'_> {
             queue.acknowledge(&[delivery], AcknowledgeType::Reject);
             return Ok(());
         }
-        let headers = HeaderView::all(record);
-        let view = RecordView::of(fetched, record, &headers);
         let delivery_count = delivery.count().unsigned_abs().into();
-        let invocation = Invocation::for_record(&view, delivery_count, input);
+        let invoke = |view: &RecordView<'_>| Invocation::for_record(view, delivery_count, input);
+        let invocation = match self.printer.edited.take() {
+            Some(edited) => edited.with_view(invoke),
+            None => invoke(&RecordView::of(fetched, record, &HeaderView::all(record))),
+        };
         let job = QueuedCommand { tp: fetched.tp().clone(), delivery, invocation };
         if queue.is_lost(delivery) {
             job.abandon(queue, "did not start");

@@ -13,6 +13,7 @@ mod start;
 use klog::client::ShareConsumer;
 use klog::internal::records::jq::interrupt_long_evaluations;
 use klog::internal::tools::Reporter as _;
+use klog::internal::tools::read::survey;
 
 use super::exec::runner::Runner;
 use super::mode::Mode;
@@ -59,7 +60,9 @@ pub fn run(
 
     let topics = selection::topics(&session, options, mode)?;
     let options = &*options;
-    check_names(&options.pipeline, &session, &topics)?;
+    check_names(&options.pipeline, &session, &topics, || {
+        session.block_on(survey::share_progress(&session.client, &share.group, &topics))
+    })?;
     let gaps = session.block_on(start::gaps(
         &session.client,
         &share.group,
@@ -89,7 +92,7 @@ pub fn run(
     let mut queue = Queue::new(&session.client, consumer, group, topics, options, shutdown, out);
     let result = session.block_on(async {
         let result = match runner {
-            Some(runner) => exec::run(&mut queue, Printer::new(options, false), runner).await,
+            Some(runner) => exec::run(&mut queue, Printer::for_exec(options), runner).await,
             None => print::run(&mut queue, Printer::new(options, out.headers)).await,
         };
         queue.close(result).await

@@ -28,8 +28,8 @@ pub struct CopyArgs {
     /// It may change .key, .value, .headers and .timestamp. No result drops the record, and several
     /// results write several. A tombstone stays a tombstone. A record with a schema is encoded
     /// again, and one whose key changes is partitioned again. hmac(KEY) gives stable pseudonyms.
-    /// The copy fails before it starts if the schema or the records show that a name in EXPR is
-    /// misspelled. Write .value.email? to allow such a name.
+    /// A first run fails before it starts if a name in EXPR seems to be misspelled, or if no record
+    /// has a name that del or hmac masks. Write .value.email? to allow such a name.
     #[arg(long, value_name = "EXPR", conflicts_with = "no_records")]
     pub map: Option<String>,
     /// Encode values with this schema
@@ -61,7 +61,7 @@ pub struct CopyArgs {
     /// Write bad records to this topic and continue
     ///
     /// They keep the form that they have in the source, and 'klog topic redrive' sends them back.
-    /// The topic must exist in the target's cluster, or with --map in the source's.
+    /// The topic must exist in the source's cluster.
     #[arg(long, value_name = "TOPIC", conflicts_with_all = ["no_records", "on_error"])]
     pub dead_letter: Option<String>,
     /// Show a few records before and after

@@ -15,9 +15,11 @@ const RECORDS_MAX: usize = 1000;
 
 /// Fails if a name is wrong, or if a mask would leave data in one of the first records.
 pub fn check(plan: &CopyPlan<'_>, filter: &Filter, source: &Session) -> anyhow::Result<()> {
-    pipeline::check_names(&filter.pipeline, source, std::slice::from_ref(&plan.source.name))?;
+    let topics = std::slice::from_ref(&plan.source.name);
+    pipeline::check_names(&filter.pipeline, source, topics, || plan.progress)?;
     let is_mask = filter.pipeline.map.as_ref().is_some_and(Map::is_mask);
-    if !is_mask || filter.pipeline.on_error == OnError::Skip {
+    // A run that resumes is past the first records.
+    if !is_mask || plan.resumes || filter.pipeline.on_error == OnError::Skip {
         return Ok(());
     }
 

@@ -119,10 +119,9 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         txn: args.txn.as_deref(),
         progress_topic: progress_topic.as_ref(),
         dead_letter: dead_letter.as_ref(),
-        masks: args.map.is_some(),
         range: filter.range,
         filter_hash: filter.hash,
-        released_filter_hash: filter.released_hash,
+        released_filter_hashes: filter.released_hashes,
         edits_keys: filter.pipeline.map.is_some() || registries.are_different(),
         merges_keys: filter.pipeline.map.as_ref().is_some_and(Map::names_key),
         copies_records: !args.no_records,
@@ -140,12 +139,7 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     if let Some(existing) = &plan.existing_target {
         target::check_existing(&clusters, &args, &plan, existing)?;
     }
-    match plan.dead_letter_target() {
-        Err(error) if plan.keeps_dead_letters_in_source() => {
-            return Err(clusters.source_error(error.into()));
-        }
-        checked => checked?,
-    };
+    plan.dead_letter_target().map_err(|error| clusters.source_error(error.into()))?;
     plan.wait_for_source().map_err(|error| clusters.source_error(error.into()))?;
 
     fields::check(&plan, &filter, &clusters.source)?;

@@ -14,7 +14,7 @@ use klog::internal::records::time::now_ms;
 use klog::internal::schema::Fields;
 use klog::internal::tools::copy::CLIENT_PROPERTIES;
 use klog::internal::tools::read::count::{Count, CountParams, Counted, Counter, Function, Rank};
-use klog::internal::tools::read::pipeline::{Expression, Problem};
+use klog::internal::tools::read::pipeline::{Expression, Problem, Progress};
 use klog::internal::tools::read::snapshot;
 use klog::internal::tools::read::source::{Ranges, Source};
 use klog::internal::tools::read::time_range::TimeFilter;
@@ -181,7 +181,7 @@ fn run(args: CountArgs, ctx: &Context) -> anyhow::Result<()> {
         tps.retain(|tp| tp.partition.get() == only);
     }
     let topic = TopicName::new(&args.topic).map_err(ClientError::from)?;
-    pipeline::check_names(&params.pipeline, &session, &[topic])?;
+    pipeline::check_names(&params.pipeline, &session, &[topic], || Progress::None)?;
     let started_ms = now_ms();
     let ranges =
         snapshot::ranges(session.endpoint(), &tps, filter.range, args.wait.timeout(), &out)?;

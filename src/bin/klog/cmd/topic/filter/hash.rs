@@ -1,6 +1,7 @@
 //! Identifies the filters and the map of a copy. Checkpoints store the results, so they must stay the
 //! same in later releases.
 
+use klog::internal::records::jq::JqFilter;
 use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange};
 use regex::Regex;
 use serde_json::{Value, json};
@@ -9,10 +10,33 @@ use siphasher::sip::SipHasher;
 use super::{FilterArgs, MapFlags};
 use crate::cmd::pipeline::PipelineArgs;
 
-/// Returns a hash that does not depend on how the flags are spelled.
+/// Returns a hash that does not depend on how the flags are spelled. It includes the environment
+/// variables that the expressions name: with other values, they select other records, or `hmac`
+/// gives other pseudonyms.
 pub fn current(args: &FilterArgs, range: OffsetRange, map: Option<MapFlags<'_>>) -> Option<u64> {
+    normalized(args, range, map, |code| {
+        JqFilter::variables_of(code).iter().map(|name| std::env::var(name).ok()).collect()
+    })
+}
+
+/// Returns the hashes of release 0.3.0, and of the earlier ones.
+pub fn released(
+    args: &FilterArgs,
+    range: OffsetRange,
+    map: Option<MapFlags<'_>>,
+) -> [Option<u64>; 2] {
+    let variables = |code: &str| released_variables(&without_layout(code));
+    [normalized(args, range, map, variables), verbatim(args, range, map)]
+}
+
+fn normalized(
+    args: &FilterArgs,
+    range: OffsetRange,
+    map: Option<MapFlags<'_>>,
+    variables_in: fn(&str) -> Vec<Option<String>>,
+) -> Option<u64> {
     let PipelineArgs { conditions, sample, deserializer, .. } = &args.pipeline;
-    released(args, range, map)?;
+    verbatim(args, range, map)?;
     let position = |bound| match bound {
         None | Some(OffsetExpr::Start | OffsetExpr::Stored) => json!(null),
         Some(OffsetExpr::End) => json!("end"),
@@ -21,10 +45,7 @@ pub fn current(args: &FilterArgs, range: OffsetRange, map: Option<MapFlags<'_>>)
         Some(OffsetExpr::BeforeEnd(distance)) => json!(format!("-{distance}")),
         Some(OffsetExpr::Time(ms)) => json!(format!("@{ms}")),
     };
-    let expression = |code: &str| {
-        let code = without_layout(code);
-        json!([code, variables_in(&code)])
-    };
+    let expression = |code: &str| json!([without_layout(code), variables_in(code)]);
 
     let mut flags = args.pipeline.filters();
     flags.retain(|(flag, _)| !["--where", "--sample"].contains(flag));
@@ -41,8 +62,8 @@ pub fn current(args: &FilterArgs, range: OffsetRange, map: Option<MapFlags<'_>>)
     Some(hash_of(&json!([range, filters, percent.map(f64::to_bits), map])))
 }
 
-/// Returns the hash of the releases up to 0.2.0.
-pub fn released(args: &FilterArgs, range: OffsetRange, map: Option<MapFlags<'_>>) -> Option<u64> {
+/// Returns the hash of the releases up to 0.2.0, which depends on the spelling of the flags.
+fn verbatim(args: &FilterArgs, range: OffsetRange, map: Option<MapFlags<'_>>) -> Option<u64> {
     let PipelineArgs { grep, deserializer, .. } = &args.pipeline;
     let mut filters = args.pipeline.filters();
     if args.offset.is_empty() && filters.is_empty() && args.jq.is_none() && map.is_none() {
@@ -61,7 +82,7 @@ pub fn released(args: &FilterArgs, range: OffsetRange, map: Option<MapFlags<'_>>
     let map = map.map(|MapFlags { code, schemas }| {
         let mut flags = vec![code.map(without_optional)];
         flags.extend(schemas.map(|schema| schema.map(str::to_owned)));
-        flags.extend(variables_in(code.unwrap_or(".")));
+        flags.extend(released_variables(code.unwrap_or(".")));
         flags
     });
     // The flags that 0.1.3 lacks count only if they are given.
@@ -71,7 +92,9 @@ pub fn released(args: &FilterArgs, range: OffsetRange, map: Option<MapFlags<'_>>
         parts.push(json!([filters, map]));
     }
     let conditions = filters.iter().filter(|(flag, _)| *flag == "--where");
-    parts.extend(conditions.flat_map(|(_, code)| variables_in(code)).map(|value| json!(value)));
+    parts.extend(
+        conditions.flat_map(|(_, code)| released_variables(code)).map(|value| json!(value)),
+    );
     Some(hash_of(&json!(parts)))
 }
 
@@ -79,9 +102,8 @@ fn hash_of(parts: &Value) -> u64 {
     SipHasher::new().hash(parts.to_string().as_bytes())
 }
 
-/// Returns the values of the environment variables that an expression names. With other values, it
-/// selects other records, or `hmac` gives other pseudonyms.
-fn variables_in(code: &str) -> Vec<Option<String>> {
+/// Returns the values of the variables that the releases up to 0.3.0 found in an expression.
+fn released_variables(code: &str) -> Vec<Option<String>> {
     let reference = Regex::new(r#"(?:^|[^.\w$])(?:env|\$ENV)(?:\.|\.?\[)"?(\w+)"#).expect("valid");
     reference.captures_iter(code).map(|found| std::env::var(&found[1]).ok()).collect()
 }
@@ -145,11 +167,12 @@ mod tests {
         let args = FilterArgs { offset: vec!["@7".to_owned()], pipeline, jq: Some(".a".into()) };
         let range = OffsetRange { from: Some(OffsetExpr::Time(7)), to: None };
         let old = br#"["@7",[7,null],[["k:a","v:b"],["int32"]],".a"]"#;
-        assert_eq!(released(&args, range, None), Some(SipHasher::new().hash(old)));
         let filters =
             [r#"["--grep","k:a"]"#, r#"["--grep","v:b"]"#, r#"["-s","int32"]"#, r#"[".a",[]]"#];
         let new = json!([["@7", null], filters, null, null]);
         assert_eq!(current(&args, range, None), Some(hash_of(&new)));
+        let both = [hash_of(&new), SipHasher::new().hash(old)];
+        assert_eq!(released(&args, range, None), both.map(Some));
     }
 
     #[test]

@@ -48,8 +48,8 @@ pub struct Filter {
     /// Identifies the selection and the map in checkpoints. `None` if all records are selected, and
     /// none is changed.
     pub hash: Option<u64>,
-    /// What releases up to 0.2.0 stored instead. It depends on the spelling of the flags.
-    pub released_hash: Option<u64>,
+    /// What earlier releases stored instead.
+    pub released_hashes: [Option<u64>; 2],
     /// Whether a filter says `.value != null`.
     pub excludes_tombstones: bool,
     pub pipeline: Pipeline,
@@ -94,7 +94,7 @@ impl Filter {
             range: range.with_zero_as_start(),
             has_relative_time: parse_offsets(&args.offset, now_ms() - 1000).ok() != Some(range),
             hash: hash::current(args, range, map_flags),
-            released_hash: hash::released(args, range, map_flags),
+            released_hashes: hash::released(args, range, map_flags),
             excludes_tombstones: excludes_tombstones(args, map_flags.and_then(|flags| flags.code)),
             pipeline,
             problem_counts: ProblemCounts::new(ctx.out),
