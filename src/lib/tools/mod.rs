@@ -24,6 +24,5 @@ pub mod write;
 pub use crate::records::{ToolError, ToolErrorKind};
 pub use cancellation::{CancellationToken, Ready};
 pub use endpoint::Endpoint;
-pub use reporter::Reporter;
-pub use reporter::Silent;
+pub use reporter::{Reporter, Silent};
 pub use status::{Lag, Metric, Side, Status};

@@ -599,7 +599,7 @@ fn tidy_banned_constructs_are_absent() {
     assert_none(bad);
 }
 
-/// Keeps a new tool from missing the guards that `hazards.rs` tests.
+/// Keeps a new tool from missing the guards that `hazards` tests.
 #[test]
 fn tidy_tools_have_one_way_in_and_out() {
     // Benchmarks measure the client itself, and the registry is below the tools. The dead letters

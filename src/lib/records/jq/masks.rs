@@ -67,9 +67,9 @@ impl Mask {
             let counts = count_values(&value, name);
             let mut masked = HashMap::new();
             visit_at(&record, parent, &mut Vec::new(), &mut |object, _| {
-                let own = object.member(name).and_then(|own| telling_text(&own));
-                let own = own.and_then(|own| Some((*counts.get(&own)?, own)));
-                if let Some((count @ 2.., own)) = own {
+                if let Some(own) = object.member(name).and_then(|own| telling_text(&own))
+                    && let Some(count @ 2..) = counts.get(&own).copied()
+                {
                     masked.insert(own, count);
                 }
             });
