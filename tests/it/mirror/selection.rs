@@ -110,3 +110,20 @@ fn loop_of_named_mirrors_with_prefixes_is_detected() {
     });
     follow(&b, &a, "b.").expect_stderr("mirror loop: topic 'a.t'");
 }
+
+#[test]
+fn missing_topic_does_not_hold_back_a_following_mirror() {
+    let (from, to) = (Node::start(), Node::start());
+    ok_words(&from, "produce a", "1\n");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["mirror", from.address(), to.address(), "-t", "a", "-t", "b", "--follow"]);
+    let mut follower = MirrorProcess::spawn(&mut command);
+    follower.expect_stderr("topic 'b' does not exist in the source");
+    let wait_for = |topic: &str| {
+        let read = || run_words(&to, &format!("consume {topic} -e"), "").stdout;
+        until(topic, TEST_TIMEOUT, || (read() == "1\n").then_some(()));
+    };
+    wait_for("a");
+    ok_words(&from, "produce b", "1\n");
+    wait_for("b");
+}

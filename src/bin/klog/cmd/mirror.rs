@@ -222,15 +222,6 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     require_acks(to.endpoint())?;
     from.prefer_current();
     to.prefer_current();
-    let timeout = if follows && !out.dry_run { Duration::MAX } else { Duration::ZERO };
-    let (source, target, mut topics) = from.await_topic(timeout, || {
-        let source = from.block_on(from.client.metadata(Topics::All))?;
-        let target = to.block_on(to.client.metadata(Topics::All)).context("target cluster")?;
-        require_distinct_clusters(&source, &target)?;
-        let topics =
-            select_topics(&source, &args.topic, topic_patterns.as_deref(), &from.broker_flag())?;
-        Ok((source, target, topics))
-    })?;
     let names = args.topic.iter().map(String::as_str);
     let spared = RefCell::new(SparedTopics::except(names).in_mirror());
     let leave_out = |topics: &mut Vec<TopicInfo>, source: &Cluster| {
@@ -244,12 +235,34 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
             out.debug(format!("{error:#}"));
         }
     };
+    let waits = follows && !out.dry_run;
+    let timeout = if waits { Duration::MAX } else { Duration::ZERO };
+    let (source, target, topics) = from.await_topic(timeout, || {
+        let source = from.block_on(from.client.metadata(Topics::All))?;
+        let target = to.block_on(to.client.metadata(Topics::All)).context("target cluster")?;
+        require_distinct_clusters(&source, &target)?;
+        let mut topics = select_topics(&source, &args.topic, topic_patterns.as_deref());
+        leave_out(&mut topics, &source);
+        let is_missing =
+            |name: &&String| topic_patterns.is_none() && !source.topics.contains_key(name.as_str());
+        for name in args.topic.iter().filter(is_missing) {
+            let message = format!(
+                "topic '{name}' does not exist in the source, or you are not authorized to \
+                 describe it"
+            );
+            let missing = no_topics(&message, &from.broker_flag());
+            if !waits || topics.is_empty() {
+                return Err(missing.into());
+            }
+            from.report_awaited(&missing);
+        }
+        if topics.is_empty() {
+            return Err(no_topics("no matching topics in the source", &from.broker_flag()).into());
+        }
+        Ok((source, target, topics))
+    })?;
     if let Some(patterns) = &topic_patterns {
         topic::check_patterns(&source, patterns, follows, out)?;
-    }
-    leave_out(&mut topics, &source);
-    if topics.is_empty() {
-        return Err(no_topics("no matching topics in the source", &from.broker_flag()).into());
     }
     let reads = |name: &TopicName| topics.iter().any(|topic| topic.name == *name);
     let is_own = |note: &str| CheckpointOwner::of(note) == Some(CheckpointOwner::Mirror);
@@ -279,15 +292,15 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     let activity = format!("mirroring {} to {}", args.from, args.to);
     args.service.run(follows, &activity, out, || {
         let topics = mirror.prepare_topics(topics, &target)?;
-        let reselect: TopicSelector<'_> = &|source| match &topic_patterns {
-            Some(patterns) => {
-                let mut topics = select_topics(source, &[], Some(patterns), "").unwrap_or_default();
-                leave_out(&mut topics, source);
-                topics
-            }
-            None => {
-                topics.iter().filter_map(|topic| source.topics.get(&topic.name)).cloned().collect()
-            }
+        let reselect: TopicSelector<'_> = &|current| {
+            let mut selected = select_topics(current, &args.topic, topic_patterns.as_deref());
+            leave_out(&mut selected, current);
+            // A named topic that was skipped at the start is not tried again.
+            let was_skipped = |name: &TopicName| {
+                source.topics.contains_key(name) && !topics.iter().any(|it| it.name == *name)
+            };
+            selected.retain(|topic| topic_patterns.is_some() || !was_skipped(&topic.name));
+            selected
         };
         let start = mirror.start_offsets(&topics, &BTreeSet::new())?;
         let shutdown = signals::install(out)?;
@@ -304,35 +317,20 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
 }
 
 /// Selects topics by `patterns`, or else by `names`. An empty list of patterns selects all
-/// non-internal topics. `flag` is the flag that connects to the source, for hints.
+/// non-internal topics.
 fn select_topics(
     source: &Cluster,
     names: &[String],
     patterns: Option<&[(String, Regex)]>,
-    flag: &str,
-) -> anyhow::Result<Vec<TopicInfo>> {
-    let found = |is_match: &dyn Fn(&TopicInfo) -> bool| {
-        source.topics.values().filter(|topic| is_match(topic)).cloned().collect::<Vec<_>>()
+) -> Vec<TopicInfo> {
+    let is_selected = |topic: &&TopicInfo| match patterns {
+        Some(patterns) => {
+            let is_match = patterns.iter().any(|(_, it)| it.is_match(topic.name.as_str()));
+            !topic.internal && (patterns.is_empty() || is_match)
+        }
+        None => names.iter().any(|name| name == topic.name.as_str()),
     };
-    if let Some(patterns) = patterns {
-        let topics = found(&|topic| {
-            !topic.internal
-                && (patterns.is_empty()
-                    || patterns.iter().any(|(_, pattern)| pattern.is_match(topic.name.as_str())))
-        });
-        return if topics.is_empty() {
-            Err(no_topics("no matching topics in the source", flag).into())
-        } else {
-            Ok(topics)
-        };
-    }
-    if let Some(name) = names.iter().find(|name| !source.topics.contains_key(name.as_str())) {
-        let message = format!(
-            "topic '{name}' does not exist in the source, or you are not authorized to describe it"
-        );
-        return Err(no_topics(&message, flag).into());
-    }
-    Ok(found(&|topic| names.iter().any(|name| name == topic.name.as_str())))
+    source.topics.values().filter(is_selected).cloned().collect()
 }
 
 pub fn topic_prefix(text: &str) -> Result<String, String> {

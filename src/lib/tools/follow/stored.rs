@@ -111,7 +111,7 @@ impl Stored {
 
     /// Returns whether earlier runs have passed a line.
     pub fn has_lines(&self) -> bool {
-        self.positions.values().any(|position| position.lines > 0)
+        self.positions.values().any(|position| position.lines > 0 || !position.sent.is_empty())
     }
 
     /// Returns whether the entries are certainly for this topic, and not for a deleted one.

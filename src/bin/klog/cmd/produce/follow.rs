@@ -128,7 +128,7 @@ impl<'s> Shipper<'_, 's> {
             let verb = if stored.is_new() { "starting" } else { "resuming" };
             out.info_once(format!("{verb} with transactional id '{}'", self.id));
         }
-        self.feeder.doubts_format = stored.is_new();
+        self.feeder.doubts_format = !stored.has_lines();
         if !stored.is_new() {
             sink.resume(stored.has_lines());
         }

@@ -352,7 +352,9 @@ impl<'a> Source<'a> {
             if is_loose_start {
                 self.reporter.warn(&error.message);
             } else {
-                self.count_gap();
+                if let Some(status) = self.status() {
+                    status.losses.add(1);
+                }
                 self.pending.push_back(SourceEvent::Gap { tp: tp.clone(), error });
             }
         }

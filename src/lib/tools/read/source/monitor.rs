@@ -84,13 +84,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    pub(super) fn count_gap(&self) {
-        if self.monitor.is_published {
-            self.reporter.count_gap();
-        }
-    }
-
-    fn status(&self) -> Option<&'a Status> {
+    pub(super) fn status(&self) -> Option<&'a Status> {
         if self.monitor.is_published { self.reporter.status() } else { None }
     }
 
