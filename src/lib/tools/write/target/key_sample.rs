@@ -3,7 +3,8 @@
 use std::collections::{BTreeSet, HashMap};
 
 use super::topic::unless_refused;
-use crate::client::{ClientError, ConsumerRecord, Isolation, Partitioner};
+use crate::client::{Client, ClientError, ConsumerRecord, Isolation, Partitioner};
+use crate::tools::offsets::Watermarks;
 use crate::tools::read::blocking::read_records;
 use crate::tools::read::snapshot::offsets_count;
 use crate::tools::read::source::Ranges;
@@ -61,7 +62,8 @@ impl KeySample {
             return Ok(sample);
         }
 
-        let stored = stored_ranges(endpoint, name)?;
+        let stored = endpoint.wait(stored_ranges(endpoint.client, name, Isolation::ReadCommitted));
+        let stored = unless_refused(stored)?.unwrap_or_default();
         if offsets_count(&stored) > SMALL_TOPIC_OFFSETS {
             let first = stored.clone().into_iter().take(QUICK_PARTITIONS).collect();
             sample.add_ends(endpoint, first, QUICK_OFFSETS, count)?;
@@ -154,22 +156,19 @@ impl KeySample {
     }
 }
 
-/// Returns the committed offsets of the partitions that have some, and a leader.
-fn stored_ranges(endpoint: Endpoint<'_>, name: &TopicName) -> Result<Ranges, ClientError> {
-    let mut ranges = Ranges::new();
-    let info = endpoint.wait(endpoint.client.topic(name, false));
-    let Some(info) = unless_refused(info)? else { return Ok(ranges) };
+/// Returns the offsets of the partitions that have some, and a leader.
+pub(super) async fn stored_ranges(
+    client: &Client,
+    name: &TopicName,
+    isolation: Isolation,
+) -> Result<Ranges, ClientError> {
+    let info = client.topic(name, false).await?;
     let with_leader = info.partitions.iter().filter(|partition| !partition.is_leaderless());
     let tps: Vec<TopicPartition> = with_leader.map(|partition| info.tp(partition)).collect();
-    let watermarks = unless_refused(endpoint.watermarks_at(&tps, Isolation::ReadCommitted))?;
-    for tp in tps {
-        if let Some((start, end)) = watermarks.as_ref().and_then(|known| known.of(&tp))
-            && start < end
-        {
-            ranges.insert(tp, start..end);
-        }
-    }
-    Ok(ranges)
+    let watermarks = Watermarks::fetch(&client.admin(), &tps, isolation).await?;
+    let ranges =
+        tps.into_iter().filter_map(|tp| watermarks.of(&tp).map(|(start, end)| (tp, start..end)));
+    Ok(ranges.filter(|(_, range)| !range.is_empty()).collect())
 }
 
 /// Returns the last `len` offsets of each range.

@@ -1,12 +1,11 @@
 //! Reads a topic's last records, which show whether its consumers expect schema ids.
 
-use super::key_sample::tails;
+use super::key_sample::{stored_ranges, tails};
 use super::schema_ids::{id_header, schema_id};
 use super::topic::unless_refused;
 use crate::client::{Client, ClientError, Consumer, Header, Isolation};
 use crate::registry::serdes::RecordPart;
 use crate::tools::ToolError;
-use crate::tools::offsets::Watermarks;
 use crate::tools::read::blocking::for_each_before;
 use crate::tools::read::source::{Ranges, Source};
 use crate::tools::reporter::Silent;
@@ -54,15 +53,8 @@ impl RecentParts {
     ) -> Result<(), ToolError> {
         // An open transaction must not make the topic look empty.
         let isolation = Isolation::ReadUncommitted;
-        let info = client.topic(name, false).await?;
-        let with_leader = info.partitions.iter().filter(|partition| !partition.is_leaderless());
-        let tps = Vec::from_iter(with_leader.map(|partition| info.tp(partition)));
-        let watermarks = Watermarks::fetch(&client.admin(), &tps, isolation).await?;
-        let stored = tps.into_iter().filter_map(|tp| {
-            let (start, end) = watermarks.of(&tp)?;
-            (start < end).then_some((tp, start..end))
-        });
-        let stored: Ranges = stored.take(RECENT_PARTITIONS).collect();
+        let stored = stored_ranges(client, name, isolation).await?;
+        let stored: Ranges = stored.into_iter().take(RECENT_PARTITIONS).collect();
         if stored.is_empty() {
             return Ok(());
         }
