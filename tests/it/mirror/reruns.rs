@@ -1,7 +1,7 @@
 //! What a first run of `topic copy` or `topic redrive` leaves for the next one.
 
-use crate::support::Node;
 use crate::support::cli::{lines, ok_words, run_words, topic_config};
+use crate::support::{Node, TEST_TIMEOUT, until};
 
 /// Starts a node with the topics of a team, and runs the command that limits its `permissions`.
 fn start_team_node(permissions: &str) -> Node {
@@ -168,6 +168,42 @@ fn resumed_copy_keeps_the_keys_of_other_writers() {
     copy("t");
     let copied = "own=1\ntaken=1\nother=1\ntaken=1\nown=NULL\n";
     assert_eq!(ok_words(&node, "consume c -e -K = -Z", ""), copied);
+}
+
+#[test]
+fn copy_deletes_its_own_keys_after_its_transactional_id_has_expired() {
+    let data = tempfile::tempdir().unwrap();
+    let copy = |id: &str| format!("topic copy t {id} --txn {id} --where .value==1");
+    let mut node = Node::open(data.path(), &[]);
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -K =", "own=1\n");
+    ok_words(&node, &copy("new"), "");
+    ok_words(&node, &copy("old"), "");
+    // Release 0.3.0 has stored the same without this field.
+    let entries = ok_words(&node, "consume __klog-progress-old -e --grep k:copy -K |", "");
+    let (released, _) = entries.lines().last().unwrap().split_once(",\"producer_ids\"").unwrap();
+    ok_words(&node, "produce __klog-progress-old -K |", &format!("{released}}}\n"));
+    node.stop();
+
+    let interval = "transaction.remove.expired.transaction.cleanup.interval.ms=50";
+    node =
+        Node::open(data.path(), &["--set", "transactional.id.expiration.ms=1", "--set", interval]);
+    until("the ids expire", TEST_TIMEOUT, || {
+        let listed = run_words(&node, "txn list --no-headers", "");
+        (listed.code == 0 && listed.stdout.is_empty()).then_some(())
+    });
+    node.stop();
+
+    node = Node::open(data.path(), &[]);
+    ok_words(&node, "produce t -K =", "own=2\nother=2\n");
+    run_words(&node, &(copy("old") + " --append"), "")
+        .assert_failure(1, &["cannot tell which keys"]);
+    for (id, flag) in [("new", " --append"), ("old", "")] {
+        ok_words(&node, &format!("produce {id} -K = --txn other"), "other=1\n");
+        ok_words(&node, &(copy(id) + flag), "");
+        let copied = ok_words(&node, &format!("consume {id} -e -K = -Z"), "");
+        assert_eq!(copied, "own=1\nother=1\nown=NULL\n", "{id}");
+    }
 }
 
 #[test]

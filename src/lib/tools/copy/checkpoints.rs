@@ -35,6 +35,8 @@ pub(super) struct CheckpointStore {
     /// The ids of the producers of all runs, if the copy has a filter. A transactional id gets a
     /// new one when it expires, and when its epochs run out.
     pub producer_ids: BTreeSet<i64>,
+    /// Whether earlier runs have stored theirs.
+    pub knows_producers: bool,
     /// Whether this producer has stored checkpoints.
     has_put: bool,
 }
@@ -69,6 +71,7 @@ impl CheckpointStore {
             replicas: None,
             filter_hash,
             producer_ids: BTreeSet::new(),
+            knows_producers: false,
             has_put: false,
         }
     }
@@ -95,6 +98,7 @@ impl CheckpointStore {
         for stored in entries.values().flat_map(|it| serde_json::from_str::<StoredCheckpoint>(it)) {
             self.producer_ids.extend(stored.producer_ids);
         }
+        self.knows_producers = !self.producer_ids.is_empty();
         self.add_producer(job);
         // A deposed coordinator may serve stale offsets, but cannot accept a commit. So an offset
         // in an aborted transaction locates the current one.

@@ -17,8 +17,8 @@ use super::{
     source_truncated,
 };
 use crate::client::{
-    ClientError, Cluster, CommittedOffset, Consumer, ConsumerRecord, ErrorCode, Position,
-    TopicInfo, Topics,
+    ClientError, Cluster, CommittedOffset, Consumer, ErrorCode, Position, TopicInfo, Topics,
+    TransactionFilter,
 };
 use crate::records::offset_expr::{OffsetExpr, OffsetRange};
 use crate::records::text::shell_quote;
@@ -295,13 +295,35 @@ impl<'a> CopyPlan<'a> {
         Ok(Some(DeadLetters::new(target, Some(job), self.reporter)))
     }
 
-    /// Returns whether a run with this transactional id has written a record of the target. Only a
-    /// copy with a filter can tell, after [`CopyPlan::copier`].
-    pub fn has_written(&self, record: &ConsumerRecord<'_>) -> bool {
-        let Some((store, (id, _))) = self.store.as_ref().zip(record.batch.producer) else {
-            return false;
-        };
-        store.producer_ids.contains(&id.get())
+    /// Returns those of the target's transactional producers that were runs of this copy. Only a
+    /// copy with a filter can tell, between [`CopyPlan::copier`] and [`CopyPlan::start`].
+    pub fn own_producers(&mut self, mut found: BTreeSet<i64>) -> Result<BTreeSet<i64>, ToolError> {
+        let Some(store) = &mut self.store else { return Ok(BTreeSet::new()) };
+        found.retain(|id| !store.producer_ids.contains(id));
+        if store.knows_producers || found.is_empty() {
+            return Ok(store.producer_ids.clone());
+        }
+
+        // Up to 0.3.0, no ids were stored. One that another transactional id has is not the copy's.
+        let admin = self.to.client.admin();
+        let listed = self.to.wait(admin.list_transactions(&TransactionFilter::default()));
+        for other in listed.map(|(listed, _)| listed).unwrap_or_default() {
+            found.remove(&other.producer_id);
+        }
+        if !self.params.appends {
+            store.producer_ids.extend(found);
+        } else if !found.is_empty() && !self.params.allows_loss {
+            let message = format!(
+                "cannot tell which keys of '{}' this copy has written, and must delete when they \
+                 stop matching: an earlier version of klog has not stored that",
+                self.params.to
+            );
+            return Err(ToolError::new(ToolErrorKind::LossyTarget, message).hint(
+                "run it once without --append if no other transactional producer has written to \
+                 the topic, or once with --allow-loss to keep the keys in doubt",
+            ));
+        }
+        Ok(store.producer_ids.clone())
     }
 
     /// Fails if the client may not read the target, which a resumed run is going to need.

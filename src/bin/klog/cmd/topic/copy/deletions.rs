@@ -49,7 +49,7 @@ impl Deletions {
     /// Returns `None` if the filters alone decide. Earlier runs must have been fenced.
     pub fn new(
         filter: &Filter,
-        plan: &CopyPlan<'_>,
+        plan: &mut CopyPlan<'_>,
         clusters: &Clusters,
         args: &CopyArgs,
     ) -> anyhow::Result<Option<Deletions>> {
@@ -76,8 +76,11 @@ impl Deletions {
             resumes: plan.resumes,
         };
         if plan.resumes {
-            let read = deletions.read_keys(plan, clusters.target(), args);
-            read.context(format!("cannot read the keys that '{}' already has", args.to))?;
+            let context = format!("cannot read the keys that '{}' already has", args.to);
+            let writers = deletions.read_writers(clusters.target(), args).context(context)?;
+            let own = plan.own_producers(writers.values().copied().collect())?;
+            let copied = writers.into_iter().filter(|(_, writer)| own.contains(writer));
+            deletions.keys.extend(copied.map(|(hash, _)| (hash, CopiedKey::default())));
         }
         Ok(Some(deletions))
     }
@@ -148,28 +151,26 @@ impl Deletions {
         self.keys.hasher().hash_one(record.key) as u32
     }
 
-    /// Notes the keys whose last record is a value from an earlier run, not from another writer.
-    fn read_keys(
-        &mut self,
-        plan: &CopyPlan<'_>,
-        target: &Session,
-        args: &CopyArgs,
-    ) -> anyhow::Result<()> {
+    /// Returns the producer id for the hash of each key that a transaction has last given a value.
+    fn read_writers(&self, target: &Session, args: &CopyArgs) -> anyhow::Result<HashMap<u64, i64>> {
         let tps = target.partitions(&args.to, None)?;
         let endpoint = target.endpoint();
         let all = OffsetRange { from: None, to: None };
         let timeout = args.safety.wait.timeout();
         let ranges = snapshot::ranges(endpoint, &tps, all, timeout, &target.out)?;
         let isolation = target.client.config().consumer.isolation;
-        Ok(read_records(endpoint, ranges, isolation, &target.out, &mut |_, record| {
+        let mut writers = HashMap::new();
+        read_records(endpoint, ranges, isolation, &target.out, &mut |_, record| {
             let hash = self.keys.hasher().hash_one(record.key.unwrap_or_default());
-            if record.value.is_some() && plan.has_written(record) {
-                self.keys.insert(hash, CopiedKey::default());
-            } else {
-                self.keys.remove(&hash);
-            }
+            match (record.value, record.batch.producer) {
+                (Some(_), Some((id, _))) if record.batch.transactional => {
+                    writers.insert(hash, id.get())
+                }
+                _ => writers.remove(&hash),
+            };
             Ok(())
-        })?)
+        })?;
+        Ok(writers)
     }
 }
 
