@@ -74,7 +74,7 @@ fn a_mask_that_would_leak_is_refused_and_the_nearest_correct_one_runs() {
     let mail = r#"{"email":"SECRET","to":"Ann <SECRET>"}"#;
     let cases = [
         (mail, ".value.email_address |= hmac(env.SALT)", Err("is not in")),
-        (r#"{"id":1}"#, ".value.email_address? |= hmac(env.SALT)", Ok(r#"{"id":1}"#)),
+        (r#"{"id":1}"#, "del(.value.email_address?)", Ok(r#"{"id":1}"#)),
         (mail, ".value.email |= hmac(env.SALT)", Err("also in the field .to")),
         (change, "del(.value.after.email)", Err("has the same value")),
         (change, "del(.value[].email)", Ok(r#"{"before":{},"after":{}}"#)),
@@ -113,7 +113,7 @@ fn a_likely_mistake_stops_only_a_first_run() {
 }
 
 #[test]
-fn a_mask_with_progress_runs_without_its_field_but_not_beside_a_similar_one() {
+fn a_mask_with_progress_runs_without_its_field() {
     for_each_expression(&MAPS[2..5], &[()], |subject, script, ()| {
         let code = "del(.value.email_address)";
         subject.add(r#"{"email_address":"SECRET"}"#);
@@ -122,7 +122,26 @@ fn a_mask_with_progress_runs_without_its_field_but_not_beside_a_similar_one() {
         subject.add(r#"{"id":1}"#);
         assert!(subject.run(script, code).assert_success().stdout.contains(r#"{"id":1}"#));
         subject.add(r#"{"email":"SECRET"}"#);
-        subject.run(script, code).assert_failure(1, &["would not mask"]);
+        // Only a copy knows that its earlier runs had this mask, and so that `email` is another field.
+        let output = subject.run(script, code);
+        if script.contains("topic copy") {
+            output.assert_success();
+        } else {
+            output.assert_failure(1, &["would not mask"]);
+        }
+    });
+}
+
+#[test]
+fn a_key_or_header_from_a_hashed_field_is_refused() {
+    let script = r#"klog produce $T --input json --map "$E" -l $T"#;
+    for_each_expression(&["--key-field", "--header-field"], &[()], |subject, flag, ()| {
+        subject.add(r#"{"id":1,"email":"SECRET"}"#);
+        let run = |field| {
+            subject.run(&format!("{script} {flag} {field}"), ".value.email |= hmac(env.SALT)")
+        };
+        run("email").assert_failure(1, &["went through hmac"]);
+        run("id").assert_success();
     });
 }
 

@@ -145,18 +145,19 @@ impl<'a> Exposure<'a> {
                     found = Some("the name of a field".to_owned());
                     return true;
                 }
-                // Two numbers in the value are too often equal by chance.
-                let text = &match part {
-                    Value::String(text) => text.clone(),
-                    Value::Number(number) if is_label => number.as_written().to_string().into(),
+                let (text, is_number) = match part {
+                    Value::String(text) => (text.clone(), false),
+                    Value::Number(number) => (number.as_written().to_string().into(), !is_label),
                     _ => return false,
                 };
+                let text: &Text<'a> = &text;
                 let decoded =
                     name.ends_with("_b64").then(|| STANDARD.decode(&**text).ok()).flatten();
                 let bytes = decoded.as_deref().unwrap_or(text.as_bytes());
                 let is_copy = |secret: &Text<'a>| {
                     reveals(bytes, secret, member.starts_with("key"))
                         && !(secret.is(text) && (!is_record || self.had(name, text)))
+                        && (!is_number || self.has_number_twice(text))
                 };
                 let is_found = (member, name) != ("headers", "name") && hashed.iter().any(is_copy);
                 if is_found {
@@ -180,6 +181,21 @@ impl<'a> Exposure<'a> {
             result.visit_children(&mut |name, part| search(name.as_deref().unwrap_or(""), &part));
         }
         found
+    }
+
+    /// Returns whether the record's value has a number in two places, of which one is then a copy.
+    /// Short numbers are too often equal by chance.
+    fn has_number_twice(&self, digits: &str) -> bool {
+        let value = self.record.member("value").unwrap_or_default();
+        let mut count = 0;
+        digits.len() >= EMBEDDED_BYTES_MIN
+            && value.any_part(None, &mut |_, part| {
+                count += usize::from(match part {
+                    Value::Number(number) => *number.as_written() == *digits,
+                    _ => part.as_str() == Some(digits),
+                });
+                count == 2
+            })
     }
 
     /// Returns whether the record has this very string under this name.

@@ -275,7 +275,11 @@ impl JqFilter {
             results.push(JqResult(json));
             Ok(())
         });
-        flow.map_err(|error| JqError::of(&error, &evaluator, Quoting::All))?;
+        flow.map_err(|error| {
+            let code = &self.compiled.code;
+            let quoting = if self.is_mask() { Quoting::OnlyFrom(code) } else { Quoting::All };
+            JqError::of(&error, &evaluator, quoting)
+        })?;
         Ok(results)
     }
 

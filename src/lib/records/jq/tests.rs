@@ -529,6 +529,10 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (r#".key = .value.email | .value.email |= hmac("k")"#, r#"{"email":"SECRET"}"#, "the key"),
         (mask, r#"{"email":"SECRET","to":"Ann <secret>"}"#, "the field .to"),
         ("del(.value.a.email)", r#"{"a":{"email":"SECRET"},"b":{"email":"SECRET"}}"#, "same value"),
+        ("del(.value.a.email)", r#"{"a":null,"b":{"email":"SECRET"}}"#, ".value.b.email is there"),
+        (mask, r#"{"email":null,"b":{"email":"SECRET"}}"#, ".value.b.email is there"),
+        (mask, r#"{"email":4915112345678,"to":4915112345678}"#, "the field .to"),
+        (mask, r#"{"email":"4915112345678","to":4915112345678}"#, "the field .to"),
         (mask, r#"{"email":"web"}"#, "a header"),
         (mask, r#"{"email":"k"}"#, "the key"),
         (mask, r#"{"email":["k"]}"#, "the key"),
@@ -554,6 +558,8 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (".value |= (with_entries(.key |= ascii_downcase) | del(.email))", r#"{"Email":"a"}"#),
         ("select(.value.v == 2) | del(.value.email)", r#"{"Email":"a"}"#),
         (walk, "[INFO] started"),
+        (mask, r#"{"email":123,"count":123}"#),
+        (r#".value.id = (.value.n | hmac("k"))"#, r#"{"n":4915112345678}"#),
         (walk, r#"open "a": cannot send email"#),
         (mask, r#"{"email":"123456","at":"2026123456789"}"#),
         (".value.id |= tostring", r#"{"meta":{"id":1}}"#),
@@ -566,6 +572,28 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         assert!(edit(code, Some(value.as_bytes())).is_ok(), "{code}");
     }
     assert_eq!(edit(mask, Some(b"{}")), Ok(vec![unchanged()]));
+}
+
+#[test]
+fn a_mask_learns_which_names_elsewhere_are_other_fields() {
+    for (both, is_other_field) in [
+        (r#"{"a":{"name":"one"},"b":{"name":"two"}}"#, true),
+        (r#"{"a":{"name":"one"},"b":{"name":"one"}}"#, false),
+    ] {
+        let mask = filter("del(.value.a.name)");
+        let run = |value: &str| {
+            mask.run(&JqInput::new(&record(Some(value.as_bytes())), Embed::Value)).is_ok()
+        };
+        assert_eq!(run(both), is_other_field);
+        assert_eq!(run(r#"{"a":null,"b":{"name":"two"}}"#), is_other_field);
+    }
+}
+
+#[test]
+fn the_error_of_a_mask_quotes_no_data() {
+    let error =
+        run(".value | .n = .pin + 1 | del(.pin)", br#"{"pin":"SECRET"}"#).expect_err("adds");
+    assert!(!error.message.contains("SECRET"), "{error}");
 }
 
 #[test]

@@ -7,7 +7,9 @@ use klog::internal::records::record::{
 };
 use klog::internal::records::time::now_ms;
 use klog::internal::schema::Schema;
-use klog::internal::tools::read::pipeline::{Pipeline, PipelineError, Progress, Survey, Worker};
+use klog::internal::tools::read::pipeline::{
+    Map, Pipeline, PipelineError, Progress, Survey, Worker,
+};
 
 use super::options::Options;
 use crate::output::Output;
@@ -15,6 +17,7 @@ use crate::output::Output;
 pub struct RecordMapper<'a> {
     options: &'a Options,
     worker: Worker,
+    is_mask: bool,
     /// Present until the first record is mapped.
     survey: Option<Survey>,
     /// That of `--follow`.
@@ -32,7 +35,8 @@ impl<'a> RecordMapper<'a> {
         let pipeline = Pipeline { value_schema: schema.cloned(), ..options.pipeline.clone()? };
         let survey = Some(Survey::new(&pipeline));
         let worker = pipeline.worker();
-        Some(RecordMapper { options, worker, survey, progress: Progress::None, out })
+        let is_mask = pipeline.map.as_ref().is_some_and(Map::is_mask);
+        Some(RecordMapper { options, worker, is_mask, survey, progress: Progress::None, out })
     }
 
     /// Adds the records at the start of the input to the sample, which is otherwise the first one.
@@ -61,6 +65,9 @@ impl<'a> RecordMapper<'a> {
         record: &InputRecord<'_>,
         extra: &[Header<'_>],
     ) -> Result<Vec<InputRecord<'static>>, PipelineError> {
+        // The key of `--key-field` borrows that field, so a mask would not see it as a copy.
+        let owned = self.is_mask.then(|| record.clone().into_owned());
+        let record = owned.as_ref().unwrap_or(record);
         let headers = headers_of(self.options, record, extra);
         let view = view_of(self.options, record, &headers);
         if let Some(mut survey) = self.survey.take() {

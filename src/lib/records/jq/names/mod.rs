@@ -12,7 +12,7 @@
 pub(super) mod likeness;
 mod search;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
@@ -50,8 +50,9 @@ struct Name {
     /// The names beside it that the author has written too, and so knows to be others.
     neighbours: Vec<String>,
     is_found: AtomicBool,
-    /// The paths of the similar fields that a record has had together with it.
-    distinct: Mutex<BTreeSet<String>>,
+    /// The paths of the similar fields that a record has had together with it, and whether their
+    /// text has always been another.
+    distinct: Mutex<BTreeMap<String, bool>>,
     lessons_left: AtomicU32,
 }
 
@@ -172,18 +173,16 @@ impl NameCheck {
         let mut missed = Vec::new();
         for name in self.0.names.iter().filter(|name| name.is_mask()) {
             let learns = name.lessons_left.load(Ordering::Relaxed) > 0;
-            let finding = name.search(input, &input.unguarded(), learns);
+            let mut finding = name.search(input, &input.unguarded(), learns);
             if learns && finding.is_present {
                 name.learn(&finding);
             }
             let is_unseen = requires_masks.is_some() && !name.settle(&finding, input);
-            for miss in finding.misses {
-                if !miss.is_beside_name
-                    && !name.excuses(&miss, finding.has_parent, is_unseen, input)
-                {
+            for miss in std::mem::take(&mut finding.misses) {
+                if !miss.is_beside_name && !name.excuses(&miss, &finding, is_unseen, input) {
                     let message = format!(
-                        "the {} is absent, but {} is there and would stay; edit that too, or write \
-                         {} to keep it",
+                        "the {} is absent or null, but {} is there and would stay; edit that too, \
+                         or write {} to keep it",
                         name.subject(),
                         miss.describe(),
                         name.optional_form()
@@ -293,9 +292,11 @@ impl Name {
         let count_down = |left: u32| left.checked_sub(1);
         let _ = self.lessons_left.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
         let mut distinct = self.distinct.lock().unwrap_or_else(PoisonError::into_inner);
+        let text = finding.value.as_ref().and_then(|value| value.as_str());
         for miss in finding.misses.iter().filter(|miss| miss.is_beside_name) {
             if distinct.len() < DISTINCT_MAX {
-                distinct.insert(miss.describe());
+                let differs = text.is_none() || text != miss.value.as_str();
+                *distinct.entry(miss.describe()).or_insert(true) &= differs;
             }
         }
     }
@@ -304,21 +305,24 @@ impl Name {
     fn excuses(
         &self,
         miss: &Miss<'_>,
-        has_parent: bool,
+        finding: &Finding<'_>,
         is_unseen: bool,
         input: &JqInput<'_>,
     ) -> bool {
         let is_distinct = || {
-            self.distinct.lock().unwrap_or_else(PoisonError::into_inner).contains(&miss.describe())
+            let distinct = self.distinct.lock().unwrap_or_else(PoisonError::into_inner);
+            distinct.get(&miss.describe()) == Some(&true)
         };
         let is_known = match miss.likeness {
             Likeness::Part => !is_unseen || miss.value.as_str().is_none(),
             Likeness::Spelling => false,
             Likeness::Typo => is_distinct(),
-            Likeness::Elsewhere => !has_parent && is_distinct(),
+            Likeness::Elsewhere => (finding.is_present || !finding.has_parent) && is_distinct(),
         };
+        // The schema of a change event declares the same data twice, as `before` and `after`.
         let are_both_declared = || {
-            self.declaration(input) == Declaration::Declared
+            miss.likeness != Likeness::Elsewhere
+                && self.declaration(input) == Declaration::Declared
                 && input.declares(&miss.names()) == Declaration::Declared
         };
         is_known || miss.value.is_null() || are_both_declared()

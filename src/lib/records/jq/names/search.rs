@@ -14,6 +14,8 @@ use crate::records::jq::value::Value;
 #[derive(Default)]
 pub(super) struct Finding<'a> {
     pub is_present: bool,
+    /// Its first value that is not null, unless it is a header.
+    pub value: Option<Value<'a>>,
     /// Whether the record has an object that the name could be in.
     pub has_parent: bool,
     pub misses: Vec<Miss<'a>>,
@@ -45,14 +47,16 @@ impl Name {
     ) -> Finding<'a> {
         let wanted = self.mention.name.as_str();
         let mut finding = Finding::default();
-        let mut has_place = false;
         visit_at(root, &self.mention.parent, &mut Vec::new(), &mut |parent, path| {
-            has_place = true;
             let is_present = self.is_in(parent);
             finding.is_present |= is_present;
             finding.has_parent |= self.is_header() || matches!(parent, Value::Object(_));
             // A mask of a null `email` hides nothing if `Email` has the address.
-            let is_filled = is_present && !parent.member(wanted).is_some_and(|it| it.is_null());
+            let own = parent.member(wanted);
+            let is_filled = is_present && !own.as_ref().is_some_and(|it| it.is_null());
+            if is_filled && finding.value.is_none() {
+                finding.value = own;
+            }
             if is_filled && !is_thorough {
                 return;
             }
@@ -69,10 +73,9 @@ impl Name {
             });
         });
 
-        // A null parent or an empty array does not show which fields belong in it.
-        let is_parent_absent = !has_place && !self.mention.parent.contains(&Step::Each);
-        let may_be_elsewhere = self.is_mask() && (finding.has_parent || is_parent_absent);
-        if may_be_elsewhere && (is_thorough || !finding.is_present) {
+        // An empty array does not show which fields belong in it.
+        let has_place = finding.has_parent || !self.mention.parent.contains(&Step::Each);
+        if self.is_mask() && has_place && (is_thorough || finding.value.is_none()) {
             self.search_elsewhere(input, root, &mut finding);
         }
         if self.mention.parent.contains(&Step::Descend) && finding.is_present {
@@ -104,12 +107,8 @@ impl Name {
         visit_at(root, &everywhere, &mut Vec::new(), &mut |part, path| {
             if let Some(value) = part.member(wanted) {
                 let path = [path, &[Some(wanted.to_owned().into())]].concat();
-                finding.misses.push(self.miss(
-                    path,
-                    value,
-                    Likeness::Elsewhere,
-                    finding.is_present,
-                ));
+                let is_beside = finding.value.is_some();
+                finding.misses.push(self.miss(path, value, Likeness::Elsewhere, is_beside));
             }
         });
     }

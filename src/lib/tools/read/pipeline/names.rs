@@ -34,6 +34,8 @@ pub enum Progress {
     AtStart,
     /// They have passed records.
     Advanced,
+    /// They have passed records with these very expressions.
+    Pinned,
 }
 
 impl Progress {
@@ -99,10 +101,12 @@ impl Survey {
         progress: Progress,
         reporter: &dyn Reporter,
     ) -> Result<(), PipelineError> {
-        let requires_masks = progress != Progress::Advanced;
+        let requires_masks = matches!(progress, Progress::None | Progress::AtStart);
         let mut warning = None;
         for Unsettled { flag, check, doubts } in self.unsettled {
-            check.end_sample(requires_masks);
+            if progress != Progress::Pinned {
+                check.end_sample(requires_masks);
+            }
             for doubt in doubts {
                 let message = format!("{flag}: {}", doubt.message(records));
                 if progress == Progress::None || (doubt.is_mask && requires_masks) {
