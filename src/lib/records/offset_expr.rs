@@ -49,6 +49,11 @@ const DATE_DIGITS: [usize; 2] = [8, 12];
 const AHEAD_MS_MAX: i64 = 24 * 3_600_000;
 
 impl OffsetExpr {
+    /// Returns whether the position depends on where the log ends when it is resolved.
+    pub fn counts_from_end(self) -> bool {
+        matches!(self, OffsetExpr::End | OffsetExpr::BeforeEnd(_))
+    }
+
     /// Rejects a time more than a day ahead. It is probably in the wrong unit, and would make the
     /// caller delete or skip all records.
     pub fn reject_far_future(self, now_ms: i64) -> Result<OffsetExpr, ToolError> {

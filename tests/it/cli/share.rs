@@ -406,5 +406,6 @@ fn invalid_flags_fail_before_the_group_is_created() {
     }
     shell.run("klog consume t -e --exec cat", 2, "requires --share");
     shell.run("klog consume missing --share g -e", 1, "does not exist");
+    shell.run("klog consume missing absent --share g -o end", 1, "does not exist");
     shell.check("klog group list --names --no-headers", "");
 }

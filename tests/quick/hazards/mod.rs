@@ -224,8 +224,16 @@ fn a_missing_topic_is_awaited_only_without_an_end() {
             };
             scene.run(&ending).assert_failure(1, &["topic 't' does not exist"]);
 
-            let mut job = MirrorProcess::spawn(&mut scene.command(&format!("exec {script} > out")));
-            job.expect_stderr("; waiting for it");
+            // The new topic's first record is newer than the start, so it is not skipped.
+            let start = if script.contains("mirror") { "" } else { "-o end" };
+            let script = script.replace("-o start", "");
+            let script = format!("exec {script} {start} --http 127.0.0.1:0 > out");
+            let mut job = MirrorProcess::spawn(&mut scene.command(&script));
+            let mut awaited = vec!["; waiting for it", "metrics at http://"];
+            while !awaited.is_empty() {
+                let line = job.stderr_lines.next().unwrap();
+                awaited.retain(|words| !line.contains(words));
+            }
             scene.add("first");
             until("the record arrives", TEST_TIMEOUT, || {
                 scene.run("cat out; klog consume t -e -b $B").stdout.contains("first").then_some(())
@@ -368,7 +376,8 @@ fn a_shipper_passes_old_lines_and_damage_and_keeps_the_retention() {
 
     // The topic is new at first, and then exists.
     for word in ["new", "existing"] {
-        scene.ok(&format!("echo {line} {word} >> log; {ship} --create"));
+        let output = scene.run(&format!("echo {line} {word} >> log; {ship} --create"));
+        assert!(output.assert_success().stderr.contains("pass --keep-expired"));
     }
     assert!(!scene.ok(retention).contains("-1"));
     scene.ok(&format!("echo {line} asked >> log; {ship} --keep-expired"));

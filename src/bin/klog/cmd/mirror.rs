@@ -237,7 +237,10 @@ fn run(args: MirrorArgs, ctx: &Context) -> anyhow::Result<()> {
     };
     let waits = follows && !out.dry_run;
     let timeout = if waits { Duration::MAX } else { Duration::ZERO };
-    let (source, target, topics) = from.await_topic(timeout, || {
+    let (source, target, topics) = from.await_topic(timeout, |has_waited| {
+        if has_waited {
+            args.service.serve_early(out)?;
+        }
         let source = from.block_on(from.client.metadata(Topics::All))?;
         let target = to.block_on(to.client.metadata(Topics::All)).context("target cluster")?;
         require_distinct_clusters(&source, &target)?;

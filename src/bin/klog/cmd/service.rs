@@ -1,6 +1,7 @@
 //! What every command that is left running has: `--http`, and a log line at its start and its end.
 
 use std::io::ErrorKind;
+use std::sync::OnceLock;
 use std::time::Instant;
 
 use klog::internal::os::bind_listener;
@@ -53,10 +54,22 @@ impl ServiceArgs {
         ));
         result
     }
+
+    /// Starts the server before [`Self::run`], for a command that waits for its source topic.
+    pub fn serve_early(&self, out: Output) -> anyhow::Result<()> {
+        if let Some(address) = &self.http {
+            out.info_once(format!("metrics at http://{}/metrics", serve(address)?));
+        }
+        Ok(())
+    }
 }
 
-/// Starts the server, and returns its address.
-fn serve(address: &str) -> anyhow::Result<String> {
+/// Starts the server unless it runs, and returns its address.
+fn serve(address: &str) -> anyhow::Result<&'static str> {
+    static BOUND: OnceLock<String> = OnceLock::new();
+    if let Some(bound) = BOUND.get() {
+        return Ok(bound.as_str());
+    }
     let listener = bind_listener(address).map_err(|error| match error.kind() {
         ErrorKind::InvalidInput => {
             Failure::usage(format!("invalid --http '{address}': expected HOST:PORT"))
@@ -71,5 +84,5 @@ fn serve(address: &str) -> anyhow::Result<String> {
         signals::block_in_this_thread();
         server();
     })?;
-    Ok(bound)
+    Ok(BOUND.get_or_init(|| bound).as_str())
 }

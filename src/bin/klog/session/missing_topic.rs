@@ -11,16 +11,17 @@ use crate::error::{self, Code, Failure};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Session {
-    /// Calls `find` until it no longer fails for a missing topic, or until `timeout`.
+    /// Calls `find` until it no longer fails for a missing topic, or until `timeout`. Its argument
+    /// says whether it has failed before.
     pub fn await_topic<T>(
         &self,
         timeout: Duration,
-        mut find: impl FnMut() -> anyhow::Result<T>,
+        mut find: impl FnMut(bool) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         let started = Instant::now();
         let mut is_waiting = false;
         loop {
-            let error = match find() {
+            let error = match find(is_waiting) {
                 Err(error) if started.elapsed() < timeout => error,
                 result => return result.inspect(|_| self.out.recovered(Side::Source)),
             };
@@ -36,7 +37,9 @@ impl Session {
                 Some(_) | None => return Err(error),
             }
             is_waiting = true;
-            std::thread::sleep(POLL_INTERVAL.min(timeout.saturating_sub(started.elapsed())));
+            // Brokers do not announce new topics.
+            let pause = POLL_INTERVAL.min(timeout.saturating_sub(started.elapsed()));
+            self.block_on(async { tokio::time::sleep(pause).await });
         }
     }
 

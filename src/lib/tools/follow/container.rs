@@ -4,10 +4,11 @@
 //! position stays before that record, and [`SentLines`] says what was sent after it.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use memchr::{memmem, memrchr};
+use memchr::memchr;
 use regex::bytes::Regex;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +24,12 @@ const MALFORMED: usize = STREAMS.len();
 const JOINED_BYTES_MAX: usize = 16 << 20;
 /// The length of a container's id in hex digits.
 const CONTAINER_ID_LEN: usize = 64;
+
+/// Matches the start of a line in either format.
+static LINE_START: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r#"\{"log":"|[0-9]{4}-[0-9-]{5}T[0-9:.]+(Z|[+-][0-9:]{5}) std(out|err) [PF]"#;
+    Regex::new(pattern).expect("is a pattern")
+});
 
 /// The format of a container's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,12 +120,10 @@ impl ContainerFormat {
                     [tag @ (b'P' | b'F')] | [tag @ (b'P' | b'F'), b':', ..] => *tag == b'P',
                     _ => return None,
                 };
-                Some(Entry {
-                    time_ms,
-                    stream,
-                    text: parts.next().unwrap_or_default().into(),
-                    is_partial,
-                })
+                let text = parts.next().unwrap_or_default();
+                // The newline after a part is the runtime's, so a CR before it is no line ending.
+                let text = text.strip_suffix(b"\r").filter(|_| !is_partial).unwrap_or(text);
+                Some(Entry { time_ms, stream, text: text.into(), is_partial })
             }
             ContainerFormat::Docker => {
                 let Json { log, stream, time } = serde_json::from_slice(line).ok()?;
@@ -138,25 +143,29 @@ impl ContainerFormat {
     /// Returns the damaged start of a line, and the entry after it. After a crash, the runtime
     /// appends to the NULs or the half line that it has left.
     fn parse(self, line: &[u8]) -> (Option<Malformed<'_>>, Option<Entry<'_>>) {
-        if let Some(entry) = self.entry(line) {
-            return (None, Some(entry));
+        let whole = self.entry(line);
+        let is_valid = whole.is_some();
+        if is_valid && memchr(0, line).is_none() {
+            return (None, whole);
         }
-        let after_nuls = memrchr(0, line).map(|at| at + 1);
-        let resumed_at = after_nuls.max(memmem::rfind(line, br#"{"log":""#)).unwrap_or(0);
-        let entry = self.entry(&line[resumed_at..]);
-        let line = if entry.is_some() { &line[..resumed_at] } else { line };
-        let (other, reason) = match self {
-            ContainerFormat::Cri => (
-                ContainerFormat::Docker,
-                "expected TIME STREAM TAG TEXT; for JSON lines, use --input docker",
-            ),
-            ContainerFormat::Docker => (
-                ContainerFormat::Cri,
-                "expected JSON with log, stream and time; for the logs of containerd or CRI-O, \
-                 use --input cri",
-            ),
+        // A program may print what looks like a line, so a valid one is cut only after NULs.
+        let may_resume = |at: &usize| *at > 0 && (!is_valid || line[*at - 1] == 0);
+        let mut starts = LINE_START.find_iter(line).map(|found| found.start()).filter(may_resume);
+        let resumed = starts.find_map(|at| Some((at, self.entry(&line[at..])?)));
+        let (line, entry) = match resumed {
+            Some((at, entry)) => (&line[..at], Some(entry)),
+            None if is_valid => return (None, whole),
+            None => (line, None),
         };
-        (Some(Malformed { line, reason, is_other_format: other.entry(line).is_some() }), entry)
+        let (other, advice) = match self {
+            ContainerFormat::Cri => {
+                (ContainerFormat::Docker, "a line of Docker; use --input docker")
+            }
+            ContainerFormat::Docker => (ContainerFormat::Cri, "a CRI line; use --input cri"),
+        };
+        let is_other_format = other.entry(line).is_some();
+        let reason = if is_other_format { advice } else { "not a valid line of a container's log" };
+        (Some(Malformed { line, reason, is_other_format }), entry)
     }
 
     /// Returns the records in `input` that were not `sent`, in the order of their first lines, and
@@ -177,7 +186,7 @@ impl ContainerFormat {
             let start = end;
             let Some(len) = line_len(&input[start..], flush) else { break };
             end += len;
-            let text = without_newline(&input[start..end]);
+            let text = input[start..end].strip_suffix(b"\n").unwrap_or(&input[start..end]);
             let new = |stream, message| Joined {
                 message,
                 start,
@@ -188,7 +197,7 @@ impl ContainerFormat {
             };
             let (malformed, entry) = self.parse(&text[bom_len(text)..]);
             if let Some(malformed) = malformed
-                && !text.is_empty()
+                && !matches!(text, [] | [b'\r'])
                 && line > sent.0[MALFORMED]
             {
                 records.push(new(MALFORMED, Err(malformed)));
@@ -200,8 +209,11 @@ impl ContainerFormat {
             }
 
             let earlier = open[stream].filter(|earlier| {
-                let continues =
-                    earlier.is_partial || first_line.is_some_and(|it| !it.is_match(&text));
+                let continues = if earlier.is_partial {
+                    !earlier.is_idle_at(time_ms)
+                } else {
+                    first_line.is_some_and(|it| !it.is_match(&text))
+                };
                 continues && end - records[earlier.index].start <= earlier.limits().1
             });
             let index = earlier.map_or(records.len(), |earlier| earlier.index);
@@ -218,11 +230,11 @@ impl ContainerFormat {
         }
 
         for last in open.into_iter().flatten() {
-            let (idle, bytes_max) = last.limits();
+            let (_, bytes_max) = last.limits();
             let record = &mut records[last.index];
             // The other stream may keep the file from ever being idle. Its lines tell the time.
-            let is_idle = flush >= if last.is_partial { Flush::Parts } else { Flush::Lines }
-                || now_ms - last.time_ms > idle.as_millis() as i64;
+            let ending_flush = if last.is_partial { Flush::Parts } else { Flush::Lines };
+            let is_idle = flush >= ending_flush || last.is_idle_at(now_ms);
             record.is_complete = is_idle || end - record.start > bytes_max;
         }
         (records, end)
@@ -230,6 +242,12 @@ impl ContainerFormat {
 }
 
 impl Open {
+    /// Returns whether the record has waited long enough. A clock that was set back ends it too.
+    fn is_idle_at(self, time_ms: i64) -> bool {
+        let (idle, _) = self.limits();
+        Duration::from_millis(time_ms.abs_diff(self.time_ms)) > idle
+    }
+
     /// Returns how long the record waits for its next line, and how much of the file it may span.
     fn limits(self) -> (Duration, usize) {
         if self.is_partial {
@@ -297,7 +315,11 @@ mod tests {
         let part = "@0 stderr P a\n@1 stdout F x\n";
         let traces = "@0 stderr F 1\n@0 stdout F 2\n@0 stderr F  a\n@0 stdout F 3\n";
         for (lines, flush, first_line, expected) in [
-            ("@0 stdout P a\n@0 stderr F x\n@9 stdout F  b\r\n", Flush::Nothing, "", "a b|x"),
+            ("@0 stdout P a\n@0 stderr F x\n@4 stdout F  b\r\n", Flush::Nothing, "", "a b|x"),
+            ("@0 stdout P a\r\n@0 stdout F b\n", Flush::Nothing, "", "a\rb"),
+            ("@0 stdout P a\n@9 stdout F b\n", Flush::Nothing, "", "a|b"),
+            ("@9 stdout P a\n@0 stderr F x\n", Flush::Nothing, "", "a|x"),
+            ("@0 stdout F \0a\n", Flush::Nothing, "", "\0a"),
             (part, Flush::Lines, "", "a…|x"),
             (part, Flush::Parts, "", "a|x"),
             ("@0 stderr P a\n@6 stdout F x\n@6 stderr F b", Flush::Nothing, "", "a|x"),
@@ -316,6 +338,9 @@ mod tests {
         for (format, line, damage) in [
             (ContainerFormat::Cri, cri, "\0\0"),
             (ContainerFormat::Cri, cri, " \n"),
+            (ContainerFormat::Cri, cri, "1970-01-01T00:"),
+            (ContainerFormat::Cri, cri, "@0 stdout F"),
+            (ContainerFormat::Cri, cri, "@0 stdout F hal\0\0"),
             (ContainerFormat::Docker, docker, "\0\0"),
             (ContainerFormat::Docker, docker, "{\"log\":\"ha"),
             (ContainerFormat::Docker, docker, "{\"log\":\"ha\n"),

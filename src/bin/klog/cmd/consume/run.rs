@@ -57,7 +57,7 @@ fn consume(
 ) -> anyhow::Result<()> {
     if let Mode::Share(share, _) = mode {
         share::ShareOptions::adapt(&mut options);
-        return share::run(share, mode, runner.as_ref(), &mut options, ctx);
+        return share::run(share, runner.as_ref(), &mut options, ctx);
     }
 
     let dead_letter = mode.exec().and_then(|exec| exec.dead_letter.as_ref());
@@ -65,23 +65,24 @@ fn consume(
         DeadLetters::check_topic(topic, &options.subscription)?;
     }
     let session = connect(&options, mode, dead_letter.is_some(), ctx)?;
+    let dead_letters = match dead_letter.zip(mode.group()) {
+        Some((topic, group)) => Some(DeadLetters::open(&session, topic, group)?),
+        None => None,
+    };
     let backlog = match &options.backlog {
         Some(group) => Some(Backlog::fetch(&session, group)?),
         None => None,
     };
+    let group = mode.group().map(|_| selection::GroupType::Consumer);
     let topics = match &backlog {
         Some(backlog) if options.topics.is_empty() => backlog.topics(&session)?,
-        Some(_) | None => selection::topics(&session, &mut options, mode)?,
+        Some(_) | None => selection::topics(&session, &mut options, group)?,
     };
     if let [topic] = &options.topics[..]
         && let Some(partition) = narrow(&mut options.pipeline, &session, topic)?
     {
         options.partitions = Some([partition].into());
     }
-    let dead_letters = match dead_letter.zip(mode.group()) {
-        Some((topic, group)) => Some(DeadLetters::open(&session, topic, group)?),
-        None => None,
-    };
     check_names(&options.pipeline, &session, &topics, || match mode.group() {
         Some(group) => session.block_on(survey::group_progress(&session.client, group, &topics)),
         None => Progress::None,

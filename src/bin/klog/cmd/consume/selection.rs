@@ -10,39 +10,42 @@ use klog::internal::tools::offsets;
 use klog::internal::tools::read::source::Subscription;
 use klog::types::{TopicName, TopicPartition};
 
-use super::mode::Mode;
 use super::options::Options;
 use crate::cmd::topic;
 use crate::error::{self, Code, Failure};
 use crate::session::Session;
+
+/// The kind of group that a run joins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum GroupType {
+    Consumer,
+    Share,
+}
 
 /// Returns the topics to consume that exist now. A run without an end waits until there is one, and
 /// finds the others later.
 pub fn topics(
     session: &Session,
     options: &mut Options,
-    mode: &Mode,
+    group: Option<GroupType>,
 ) -> anyhow::Result<Vec<TopicName>> {
-    let follows = options.range.to.is_none() && options.count != Some(0);
-    let timeout = if follows { options.timeout.unwrap_or(Duration::MAX) } else { Duration::ZERO };
-    let is_share = matches!(mode, Mode::Share(..));
-    let in_group = is_share || mode.group().is_some();
-    // A member of a share group gets its topics only once.
-    let needs_all = !follows || is_share;
-    let mut attempts = 0;
-    let topics = session.await_topic(timeout, || {
-        attempts += 1;
-        existing(session, options, needs_all, in_group)
-    })?;
-
-    // As in a partition that is added later, all records are newer than the start.
-    let are_new = attempts > 1 && (!needs_all || topics.len() == 1);
     let reset = session.client.config().consumer.offset_reset;
-    let start = start_offset(options.range, reset, in_group);
-    if are_new && matches!(start, OffsetExpr::End | OffsetExpr::BeforeEnd(_)) {
-        options.range.from = Some(OffsetExpr::Start);
-    }
-    Ok(topics)
+    let starts_at_end = start_offset(options.range, reset, group.is_some()).counts_from_end();
+    // A share group gets all its topics at once, with one start. While it waited for one of them,
+    // the end of the others would move.
+    let is_share = group == Some(GroupType::Share);
+    let would_skip = is_share && starts_at_end && options.topics.len() > 1;
+    let has_end = options.range.to.is_some() || options.exit || options.count == Some(0);
+    let waits = !has_end && !would_skip;
+
+    let timeout = if waits { options.timeout.unwrap_or(Duration::MAX) } else { Duration::ZERO };
+    session.await_topic(timeout, |has_waited| {
+        // As in a partition that is added later, all records are newer than the start.
+        if has_waited && starts_at_end {
+            options.range.from = Some(OffsetExpr::Start);
+        }
+        existing(session, options, !waits || is_share, group.is_some())
+    })
 }
 
 /// Fails if no topic exists, or with `needs_all`, if any named one is missing.

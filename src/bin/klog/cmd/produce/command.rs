@@ -185,7 +185,7 @@ pub struct ProduceArgs {
     /// Write records that are past the retention
     ///
     /// The broker deletes them within minutes. By default, the run stops before such a record,
-    /// unless it has created the topic. --follow implies this flag.
+    /// unless it has created the topic. --follow warns once, and writes them.
     #[arg(long, hide_short_help = true)]
     pub allow_expired: bool,
     /// Set retention.ms=-1 if a record is past it

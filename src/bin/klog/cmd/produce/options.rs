@@ -267,9 +267,11 @@ fn check_outputs(args: &ProduceArgs, input: &Input, json: bool) -> Result<(), Fa
 fn on_expired(args: &ProduceArgs) -> OnExpired {
     if args.keep_expired {
         OnExpired::Keep
-    } else if args.allow_expired || !args.following.follow.is_empty() {
-        // An old line stays in its file, so it would stop a shipper at every start.
+    } else if args.allow_expired {
         OnExpired::Allow
+    } else if !args.following.follow.is_empty() {
+        // An old line stays in its file, so it would stop a shipper at every start.
+        OnExpired::Warn
     } else {
         OnExpired::Stop
     }

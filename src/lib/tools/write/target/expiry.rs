@@ -26,6 +26,8 @@ pub enum OnExpired {
     Stop,
     /// Set `retention.ms=-1`.
     Keep,
+    /// Write it, and warn once.
+    Warn,
     /// Write it anyway.
     Allow,
 }
@@ -94,6 +96,8 @@ fn check_age(
             let hint = "give the target retention.ms=-1, or copy anyway with --allow-loss";
             return Err(expired.hint(hint));
         }
+    } else if rules.on_expired == OnExpired::Warn {
+        topic.reporter.warn(&format!("{expired}; to keep such records, pass --keep-expired"));
     } else if rules.on_expired == OnExpired::Keep || topic.is_new {
         disable_retention(topic, &expired)?;
     } else {

@@ -16,7 +16,6 @@ use klog::internal::tools::Reporter as _;
 use klog::internal::tools::read::survey;
 
 use super::exec::runner::Runner;
-use super::mode::Mode;
 use super::options::{AUTO_COMMIT, Options};
 use super::printer::Printer;
 use super::selection;
@@ -33,7 +32,6 @@ pub use reset::move_back;
 /// Consumes until `-e`, `-c`, `--timeout`, a signal or an error ends the run.
 pub fn run(
     share: &ShareOptions,
-    mode: &Mode,
     runner: Option<&Runner<'_>>,
     options: &mut Options,
     ctx: &Context,
@@ -58,7 +56,7 @@ pub fn run(
         .into());
     }
 
-    let topics = selection::topics(&session, options, mode)?;
+    let topics = selection::topics(&session, options, Some(selection::GroupType::Share))?;
     let options = &*options;
     check_names(&options.pipeline, &session, &topics, || {
         session.block_on(survey::share_progress(&session.client, &share.group, &topics))

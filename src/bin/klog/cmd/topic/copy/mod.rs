@@ -108,9 +108,14 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
 
     let clusters = Clusters::connect(&args, ctx, target_ctx.as_ref())?;
     let timeout = if args.follow && !out.dry_run { Duration::MAX } else { Duration::ZERO };
-    let find =
-        || Ok(clusters.source.block_on(clusters.source.client.refresh_topic(&from, false))?);
-    let source = clusters.source.await_topic(timeout, find);
+    let source = clusters.source.await_topic(timeout, |has_waited| {
+        if has_waited {
+            args.service.serve_early(out)?;
+            // All records of the new topic are newer than the start.
+            filter.range.from.take_if(|start| start.counts_from_end());
+        }
+        Ok(clusters.source.block_on(clusters.source.client.refresh_topic(&from, false))?)
+    });
     let source = source.map_err(|error| clusters.source_error(error))?;
     pipeline::narrow(&mut filter.pipeline, &clusters.source, from.as_str())?;
     let params = CopyParams {
