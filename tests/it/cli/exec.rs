@@ -410,3 +410,71 @@ fn failure_in_any_stage_of_a_pipeline_fails_the_record() {
         }
     }
 }
+
+/// Checks that `--exec` prints what `sh` does, and returns the statuses of the command in both.
+#[track_caller]
+fn statuses(node: &Node, command: &str) -> [i32; 2] {
+    let plain = Command::new("/bin/sh").args(["-c", "--", command]).output().unwrap();
+    // Each command has its own group.
+    let group = String::from_iter(command.bytes().map(|byte| format!("{byte:02x}")));
+    let arguments = ["consume", "t", "-e", "--retries", "0", "-g", &group, "--exec", command];
+    let output = klog(node, &arguments, b"");
+    assert_eq!(output.stdout, plain.stdout, "{command}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let status = stderr.split_once("exit status: ").map_or(0, |(_, rest)| {
+        rest.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse().unwrap()
+    });
+    assert_eq!(output.status.success(), status == 0, "{command}: {stderr}");
+    [plain.status.code().unwrap(), status]
+}
+
+#[test]
+fn failed_stage_of_the_last_pipeline_is_found_in_any_layout() {
+    let node = node_with_records(1, 1);
+    for (command, status) in [
+        ("false | cat", 1),
+        ("echo a | (exit 3) | cat", 3),
+        ("no-such-program | cat", 127),
+        ("false |\ncat", 1),
+        ("true |\n false | \\\n cat", 1),
+        ("IFS=1; false | cat", 1),
+        ("exec false | cat", 1),
+        ("true && false | cat", 1),
+        ("false || false | cat", 1),
+        ("set -eu; IFS=,; { false; echo no; } | cat", 1),
+        ("false |\n # a |\n cat; # b | c\n\n# d", 1),
+        ("false <<END | cat\na | b; c\nEND\n", 1),
+        ("exec 8>&1; { echo a >&8; false; } | cat", 1),
+        ("false 2>&1 | while read -r a; do echo $a | cat; done", 1),
+    ] {
+        assert_eq!(statuses(&node, command), [0, status], "{command}");
+    }
+}
+
+#[test]
+fn other_commands_behave_as_in_sh() {
+    let node = node_with_records(1, 1);
+    for command in [
+        "if yes | grep -q y; then echo alert; fi",
+        "set -e; id=$(yes | head -c 8); echo $id",
+        "yes | head -1",
+        "true | (exit 141)",
+        "false | exit 4",
+        "set -e; true | false",
+        "false | cat; echo done",
+        "false | cat && echo yes",
+        "false | cat || echo no",
+        "false && echo a | cat",
+        "{ false | cat; }",
+        "false | cat &",
+        "! true | false",
+        "false; echo $? | cat",
+        "a=1; f() { echo $a; }; f | cat",
+        "echo 'false | a' \\| b # | c",
+        "echo a | case a in a|b) cat;; esac",
+        "readonly code=1 last=1; IFS=0; true | cat",
+    ] {
+        let [plain, watched] = statuses(&node, command);
+        assert_eq!(watched, plain, "{command}");
+    }
+}
