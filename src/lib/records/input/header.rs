@@ -383,16 +383,15 @@ impl Sample {
         Ok(())
     }
 
-    /// Fails if the comment above the first row, which is as wide, may be the header. Only typed
-    /// cells below that row would show that it is no data.
+    /// Fails if the comment above the first row, which is as wide, may be the header.
     fn check_comment(&self, comment: &ByteRecord) -> Result<(), String> {
-        let cells = || comment.iter().skip(1);
-        // Prose has a space after its commas, and several words between them.
-        let is_prose = cells().all(|cell| cell.starts_with(b" "))
-            && comment
-                .iter()
-                .any(|cell| cell.strip_prefix(b"#").unwrap_or(cell).trim_ascii().contains(&b' '));
-        if comment.len() < 2 || is_prose || self.rows.iter().skip(1).flatten().any(has_type) {
+        // Prose has a space after its commas, and several words between them. Typed cells below
+        // the first row suggest that it is no data.
+        let is_spaced = comment.iter().skip(1).all(|cell| cell.starts_with(b" "));
+        let has_words =
+            |cell: &[u8]| cell.strip_prefix(b"#").unwrap_or(cell).trim_ascii().contains(&b' ');
+        let has_types = self.rows.iter().skip(1).flatten().any(has_type);
+        if comment.len() < 2 || is_spaced && (has_types || comment.iter().any(has_words)) {
             return Ok(());
         }
         let shown = excerpt(&Vec::from_iter(comment).join(&self.delimiter));

@@ -592,6 +592,7 @@ mod tests {
         }
         for (input, flag) in [
             ("# name,city\nann,rome\nbob,oslo\n", "--allow-ambiguous"),
+            ("# host,port\nweb,http\ndb,5432\nmq,5672\n", "--allow-ambiguous"),
             ("# name, city\nann, rome\nbob, oslo\n", "--allow-ambiguous"),
             ("ann,1990,1995\nbob,1985,2019\n", "--columns"),
             ("Source,Survey\r\n\r\nage,10,20\r\nann,1,2\r\n", "--skip-lines 2"),

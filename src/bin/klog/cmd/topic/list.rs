@@ -14,7 +14,7 @@ use klog::types::{BrokerId, TopicName, TopicPartition, WallMs};
 use serde::Serialize;
 
 use super::reassignments::Reassignments;
-use super::{DETAILS_TIMEOUT, TopicSelector};
+use super::{DETAILS_TIMEOUT, TopicSelector, leave_out_spared};
 use crate::args;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
@@ -133,8 +133,7 @@ fn run(args: ListArgs, ctx: &Context) -> anyhow::Result<()> {
     let (mut topics, missing) = selector.find(&session, args.internal)?;
     if let Some(idle) = args.idle {
         let mut spared = SparedTopics::except(args.topic.iter().map(String::as_str));
-        let cluster = session.client.cluster();
-        session.block_on(spared.remove_from(&mut topics, (&session.client, &cluster), &out))?;
+        leave_out_spared(&mut spared, &mut topics, &session, &session.client.cluster())?;
         keep_idle(&session, &mut topics, idle)?;
     }
     // Scripts that split the columns expect the size last.

@@ -191,7 +191,11 @@ pub(super) fn check_plain(
             let read = endpoint.wait(async { tokio::time::timeout(CHECK_TIMEOUT, read).await });
             read.ok().and_then(Result::ok).flatten().unwrap_or_default()
         };
-        if !recent_in(topic.endpoint, &topic.name).have_ids() {
+        let recent = recent_in(topic.endpoint, &topic.name);
+        // Other binary data may start with 0 too, but no registry has millions of ids.
+        let is_binary =
+            matches!(&recent.with_id, Some((bytes, None)) if !bytes.starts_with(&[0, 0]));
+        if !recent.have_ids() || is_binary {
             continue;
         }
         // The copy of a topic that has both kinds of records has both too.

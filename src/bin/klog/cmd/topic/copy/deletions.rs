@@ -75,12 +75,18 @@ impl Deletions {
             sources: HashSet::new(),
             resumes: plan.resumes,
         };
+        let has_records = plan.existing_target.is_some() && !plan.has_empty_target;
         if plan.resumes {
             let context = format!("cannot read the keys that '{}' already has", args.to);
             let writers = deletions.read_writers(clusters.target(), args).context(context)?;
             let own = plan.own_producers(writers.values().copied().collect())?;
             let copied = writers.into_iter().filter(|(_, writer)| own.contains(writer));
             deletions.keys.extend(copied.map(|(hash, _)| (hash, CopiedKey::default())));
+        } else if is_compacted && args.txn.is_none() && has_records {
+            clusters.source.out.warn(
+                "keys from an earlier run may stay in the target after they stop matching; only a \
+                 copy with --txn knows which keys it has written",
+            );
         }
         Ok(Some(deletions))
     }
