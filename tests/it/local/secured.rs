@@ -135,6 +135,11 @@ fn users_and_acls_that_leave_the_file_are_removed() {
         sandbox.run(words).assert_success();
     }
 
+    let failing = "users: [{name: alice, password: pw}]\n\
+         group-configs: {g: {no.such.config: 1}}";
+    up_from(&sandbox, failing).assert_failure(1, &["cannot apply the file"]);
+    sandbox.run("topic list -X sasl.username=bob -X sasl.password=pw").assert_success();
+
     let yaml = "users: [{name: alice, password: pw}]\n\
          acls: [{user: alice, allow: read, topic: 'shop-*'}]";
     up_from(&sandbox, yaml).assert_success();

@@ -52,12 +52,13 @@ pub struct Provisioner<'a> {
 }
 
 impl Provisioner<'_> {
-    /// Like [`Provisioner::run`], but first removes the users and ACLs that only the previous file
-    /// had.
+    /// Like [`Provisioner::run`], but also removes the users and ACLs that only the previous file
+    /// had. A file that cannot be applied removes none.
     pub async fn replace_previous(&self) -> Result<(), ClusterError> {
         let Cluster { home, state, .. } = self.cluster;
         let previous = Grants::read(home)?;
         let mut current = Grants::of(self.environment);
+        self.apply_resources().await?;
         for user in previous.users.difference(&current.users) {
             self.delete_user(user).await?;
         }
@@ -71,7 +72,7 @@ impl Provisioner<'_> {
             }
         }
 
-        self.run().await?;
+        self.add_users_and_seeds().await?;
         if !(current.is_empty() && previous.is_empty()) {
             current.write(home)?;
         }
@@ -101,7 +102,11 @@ impl Provisioner<'_> {
     }
 
     pub async fn run(&self) -> Result<(), ClusterError> {
-        let Cluster { home, state, .. } = self.cluster;
+        self.apply_resources().await?;
+        self.add_users_and_seeds().await
+    }
+
+    async fn apply_resources(&self) -> Result<(), ClusterError> {
         if self.environment.needs_apply() {
             let Environment { acls, schemas, quotas, group_configs, .. } = self.environment;
             let resources = Resources {
@@ -113,7 +118,11 @@ impl Provisioner<'_> {
             };
             self.apply(resources).await?;
         }
+        Ok(())
+    }
 
+    async fn add_users_and_seeds(&self) -> Result<(), ClusterError> {
+        let Cluster { home, state, .. } = self.cluster;
         // Users come after the ACLs: once a node has applied a user, it also has the earlier ACLs.
         for user in &self.environment.users {
             let Some(password) = &user.password else { continue };
