@@ -134,8 +134,8 @@ fn a_mask_with_progress_runs_without_its_field() {
 
 #[test]
 fn a_key_or_header_from_a_hashed_field_is_refused() {
-    let script = r#"klog produce $T --input json --map "$E" -l $T"#;
     for_each_expression(&["--key-field", "--header-field"], &[()], |subject, flag, ()| {
+        let script = r#"klog produce $T --input json --map "$E" -l $T"#;
         subject.add(r#"{"id":1,"email":"SECRET"}"#);
         let run = |field| {
             subject.run(&format!("{script} {flag} {field}"), ".value.email |= hmac(env.SALT)")
