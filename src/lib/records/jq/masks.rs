@@ -250,6 +250,15 @@ fn telling_text(value: &Value<'_>) -> Option<String> {
 }
 
 fn reveals(field: &[u8], secret: &str, is_key: bool) -> bool {
+    if secret.is_ascii() {
+        return reveals_ascii(field, secret, is_key);
+    }
+    let field = String::from_utf8_lossy(field).to_lowercase();
+    reveals_ascii(field.as_bytes(), &secret.to_lowercase(), is_key)
+}
+
+/// Like [`reveals`], but ignores only the case of ASCII letters.
+fn reveals_ascii(field: &[u8], secret: &str, is_key: bool) -> bool {
     let secret = secret.trim_ascii().as_bytes();
     if field.trim_ascii().eq_ignore_ascii_case(secret) {
         return secret.len() >= if is_key { 1 } else { SECRET_BYTES_MIN };

@@ -533,6 +533,8 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (mask, r#"{"email":null,"b":{"email":"SECRET"}}"#, ".value.b.email is there"),
         (mask, r#"{"email":4915112345678,"to":4915112345678}"#, "the field .to"),
         (mask, r#"{"email":"4915112345678","to":4915112345678}"#, "the field .to"),
+        (mask, r#"{"email":"Jörg Ünal","to":"Hi JÖRG ÜNAL"}"#, "the field .to"),
+        (mask, r#"{"user":{"E_Mail":"SECRET"}}"#, ".value.user.E_Mail is there"),
         (mask, r#"{"email":"web"}"#, "a header"),
         (mask, r#"{"email":"k"}"#, "the key"),
         (mask, r#"{"email":["k"]}"#, "the key"),

@@ -18,15 +18,14 @@ pub(in crate::records::jq) enum Likeness {
     Spelling,
     /// Two letters are swapped, or one is different, added or missing.
     Typo,
-    /// It has the same name in another object.
+    /// It has the same name, in any spelling, in another object.
     Elsewhere,
     /// One name contains the other, as with `user_email` and `email`.
     Part,
 }
 
 impl Likeness {
-    /// Compares two different names. `line1` and `line2` are two fields, and so are `error` and
-    /// `errors`.
+    /// Compares two names. `line1` and `line2` are two fields, and so are `error` and `errors`.
     #[inline]
     pub fn of(typed: &str, existing: &str) -> Option<Likeness> {
         // This runs for each member of each record, and few have almost the same letters.

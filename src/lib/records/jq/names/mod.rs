@@ -173,7 +173,7 @@ impl NameCheck {
         let mut missed = Vec::new();
         for name in self.0.names.iter().filter(|name| name.is_mask()) {
             let learns = name.lessons_left.load(Ordering::Relaxed) > 0;
-            let mut finding = name.search(input, &input.unguarded(), learns);
+            let mut finding = name.search(&input.unguarded(), learns);
             if learns && finding.is_present {
                 name.learn(&finding);
             }
@@ -252,7 +252,7 @@ impl Name {
     fn observe(&self, index: usize, input: &JqInput<'_>) -> Option<Doubt> {
         let Mention { name, action, .. } = &self.mention;
         let root = &input.unguarded();
-        let finding = self.search(input, root, true);
+        let finding = self.search(root, true);
         if finding.is_present {
             self.learn(&finding);
         }

@@ -1,10 +1,7 @@
 //! Searches a record for a name, and for its near misses.
 
-use memchr::memmem;
-
 use super::Name;
 use super::likeness::{Likeness, as_member, is_plain};
-use crate::records::jq::input::JqInput;
 use crate::records::jq::strings::from_json;
 use crate::records::jq::text::Text;
 use crate::records::jq::usage::{Form, Step};
@@ -39,12 +36,7 @@ type Path<'a> = Vec<Option<Text<'a>>>;
 
 impl Name {
     /// Searches for near misses where the name is absent, or everywhere if `is_thorough`.
-    pub(super) fn search<'a>(
-        &self,
-        input: &JqInput<'_>,
-        root: &Value<'a>,
-        is_thorough: bool,
-    ) -> Finding<'a> {
+    pub(super) fn search<'a>(&self, root: &Value<'a>, is_thorough: bool) -> Finding<'a> {
         let wanted = self.mention.name.as_str();
         let mut finding = Finding::default();
         visit_at(root, &self.mention.parent, &mut Vec::new(), &mut |parent, path| {
@@ -76,7 +68,7 @@ impl Name {
         // An empty array does not show which fields belong in it.
         let has_place = finding.has_parent || !self.mention.parent.contains(&Step::Each);
         if self.is_mask() && has_place && (is_thorough || finding.value.is_none()) {
-            self.search_elsewhere(input, root, &mut finding);
+            self.search_elsewhere(root, &mut finding);
         }
         if self.mention.parent.contains(&Step::Descend) && finding.is_present {
             for miss in finding.misses.iter_mut().filter(|miss| miss.likeness == Likeness::Typo) {
@@ -86,30 +78,23 @@ impl Name {
         finding
     }
 
-    fn search_elsewhere<'a>(
-        &self,
-        input: &JqInput<'_>,
-        root: &Value<'a>,
-        finding: &mut Finding<'a>,
-    ) {
+    /// Searches all objects of the value for the name, in any spelling.
+    fn search_elsewhere<'a>(&self, root: &Value<'a>, finding: &mut Finding<'a>) {
         let parent = &self.mention.parent;
         let wanted = self.mention.name.as_str();
         let is_exact = parent.iter().all(|step| matches!(step, Step::Name(_) | Step::Each));
-        // The search is cheaper than the walk.
-        let text = input.record().value.unwrap_or_default();
-        if !is_exact
-            || !parent[0].is_name("value")
-            || memmem::find(text, wanted.as_bytes()).is_none()
-        {
+        if !is_exact || !parent[0].is_name("value") {
             return;
         }
+        let is_beside = finding.value.is_some();
         let everywhere = [parent[0].clone(), Step::Descend];
         visit_at(root, &everywhere, &mut Vec::new(), &mut |part, path| {
-            if let Some(value) = part.member(wanted) {
-                let path = [path, &[Some(wanted.to_owned().into())]].concat();
-                let is_beside = finding.value.is_some();
-                finding.misses.push(self.miss(path, value, Likeness::Elsewhere, is_beside));
-            }
+            self.for_each_child(part, &mut |name, value| {
+                if Likeness::of(wanted, &name) == Some(Likeness::Spelling) {
+                    let path = [path, &[Some(name)]].concat();
+                    finding.misses.push(self.miss(path, value, Likeness::Elsewhere, is_beside));
+                }
+            });
         });
     }
 
