@@ -55,6 +55,7 @@ pub enum Bound {
     LogStart,
     LastStable,
     HighWatermark,
+    LogEnd,
 }
 
 /// A group that a node coordinates.
@@ -105,10 +106,12 @@ impl Operator {
         partitions: &[&TopicPartition],
         bound: Bound,
     ) -> Result<Offsets> {
-        let (timestamp, isolation_level) = match bound {
-            Bound::LogStart => (-2, 0),
-            Bound::LastStable => (-1, 1),
-            Bound::HighWatermark => (-1, 0),
+        // Only Kafka's debugging replica id, -2, sees past the high watermark.
+        let (timestamp, isolation_level, replica_id) = match bound {
+            Bound::LogStart => (-2, 0, -1),
+            Bound::LastStable => (-1, 1, -1),
+            Bound::HighWatermark => (-1, 0, -1),
+            Bound::LogEnd => (-1, 0, -2),
         };
         let topics = partitions.iter().map(|tp| list::RequestTopic {
             name: tp.topic.to_string(),
@@ -119,7 +122,7 @@ impl Operator {
             }],
         });
         let request = list::ListOffsetsRequest {
-            replica_id: -1,
+            replica_id,
             isolation_level,
             topics: topics.collect(),
             ..Default::default()

@@ -31,6 +31,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long to wait for a member whose position is unknown.
 const UNKNOWN_POSITION_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait for appended records to be synced and replicated.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the wait starts again because records were written during it, as in a pipeline.
 const ROUNDS_MAX: usize = 10;
 
@@ -153,6 +155,7 @@ impl Cluster {
         let nodes = Nodes::new(try_concurrently(Vec::from_iter(connections)).await?).await?;
         let existing = nodes.leaders.keys().map(|tp| tp.topic.clone()).collect();
         nodes.abort_transactions(aborted).await?;
+        nodes.wait_for_appends().await?;
 
         let started = Instant::now();
         let starts = nodes.offsets(Bound::LogStart).await?;
@@ -273,6 +276,20 @@ impl Nodes {
             offsets.extend(node.list_offsets(&partitions, bound).await?);
         }
         Ok(offsets)
+    }
+
+    /// Waits until the high watermarks have passed what is in the logs now. The last records of a
+    /// killed producer may still await their sync, and would appear after the trim.
+    async fn wait_for_appends(&self) -> Result<(), OperatorError> {
+        let deadline = Instant::now() + APPEND_TIMEOUT;
+        let log_ends = self.offsets(Bound::LogEnd).await?;
+        loop {
+            let high_watermarks = self.offsets(Bound::HighWatermark).await?;
+            if ranges(&high_watermarks, &log_ends).is_empty() || Instant::now() >= deadline {
+                return Ok(());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
     }
 
     /// Moves the offsets of all groups, and then the log start offsets, forward to `ends`.
