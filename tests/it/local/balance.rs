@@ -119,6 +119,34 @@ fn second_run_finishes_a_killed_one_and_removes_its_throttle() {
 }
 
 #[test]
+fn slow_reassignment_holds_up_only_its_own_slot() {
+    let sandbox = Sandbox::with_nodes(2);
+    let run = |words: &str| sandbox.run(words).assert_success();
+    run("topic create b --assign 2,2,2,2,2");
+    for slow in ["a", "c", "d"] {
+        run(&format!(
+            "topic create {slow} --assign 2 -c follower.replication.throttled.replicas=*"
+        ));
+        sandbox.produce(slow, &format!("{}\n", "x".repeat(100_000)).repeat(60));
+    }
+    run("config set follower.replication.throttled.rate=1kB --broker 1");
+
+    let words = ["cluster", "balance", "--drain", "2", "--concurrency", "2", "-y"];
+    let drain = ConsumeProcess::spawn(&mut sandbox.command(&words));
+    until("the partitions of b have passed a", TEST_TIMEOUT, || {
+        let listed = run("topic replicas --json").json();
+        let moving = listed["partitions"].as_array().unwrap();
+        assert!(moving.len() <= 2, "{listed}");
+        let topics = Vec::from_iter(moving.iter().map(|it| it["topic"].as_str().unwrap()));
+        (topics == ["a", "c"]).then_some(())
+    });
+    run("config set follower.replication.throttled.rate=1GB --broker 1");
+    assert_eq!(drain.wait().0, Some(0));
+    let after = run("cluster balance --dry-run --json").json();
+    assert_eq!(counts(&after, "before", "replicas"), [8, 0]);
+}
+
+#[test]
 fn own_rate_of_a_broker_is_restored() {
     let sandbox = grown(2, "-p 2 -r 1");
     sandbox.run("config set leader.replication.throttled.rate=777000 --broker 1").assert_success();

@@ -1,9 +1,11 @@
-//! Carries out a balance plan: reassigns in batches, elects the preferred leaders, and removes the
-//! throttles. All its state is in the cluster, so another run finishes what this one has started.
+//! Carries out a balance plan: reassigns a few partitions at a time, removes the throttles, and
+//! elects the preferred leaders. All its state is in the cluster, so another run finishes what this
+//! one has started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use super::schedule::Schedule;
 use super::{Balance, Throttles};
 use crate::client::{Admin, Client, ClientError, ErrorCode, LogDirInfo, Reassignment, Topics};
 use crate::records::text::list_of;
@@ -11,7 +13,8 @@ use crate::tools::admin::reassignment::{ReplicaChange, room_of};
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
 use crate::types::{BrokerId, TopicPartition};
 
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A small replica is copied within milliseconds. The interval grows with the time of a wait.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// How often to ask for the log directories, whose list grows with the cluster.
 const DISK_INTERVAL: Duration = Duration::from_secs(5);
@@ -36,7 +39,6 @@ struct Run<'a> {
     admin: Admin,
     reporter: &'a dyn Reporter,
     on_progress: &'a mut dyn FnMut(u64),
-    done_count: usize,
     disks_checked_at: Instant,
     reported_down: BTreeSet<BrokerId>,
 }
@@ -61,7 +63,6 @@ impl Balance {
             admin: admin.clone(),
             reporter,
             on_progress,
-            done_count: 0,
             disks_checked_at: Instant::now(),
             reported_down: BTreeSet::new(),
         };
@@ -73,20 +74,23 @@ impl Balance {
             reporter.info("the started reassignments keep their throttle; --throttle changes it");
         }
         let mut is_limited = false;
-        let ongoing = Some((&self.ongoing[..], true)).filter(|(batch, _)| !batch.is_empty());
-        let planned = copied.chunks(pace.partitions_max).map(|batch| (batch, false));
-        for (batch, is_started) in ongoing.into_iter().chain(planned) {
-            if let Some(rate) = pace.rate {
-                throttles.list(&admin, batch).await?;
+        let mut schedule = Schedule::new(&self.ongoing, copied, pace.partitions_max);
+        while !schedule.is_done() {
+            let next = schedule.take_next();
+            // The throttle comes first, so that no copy runs without it if this run is killed.
+            if let Some(rate) = pace.rate
+                && (!next.is_empty() || !is_limited)
+            {
+                throttles.list(&admin, &Vec::from_iter(schedule.running())).await?;
                 if !is_limited {
                     throttles.limit(&admin, &brokers, rate, reporter).await?;
                     is_limited = true;
                 }
             }
-            if !is_started {
-                run.start(batch).await?;
+            if !next.is_empty() {
+                run.start(&next).await?;
             }
-            run.wait(batch).await?;
+            run.wait_for_any(&mut schedule).await?;
         }
         for batch in reordered.chunks(REORDERED_MAX) {
             run.start(batch).await?;
@@ -118,34 +122,40 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn wait(&mut self, batch: &[ReplicaChange]) -> Result<(), ToolError> {
-        let tps = Vec::from_iter(batch.iter().map(|change| change.tp.clone()));
+    /// Waits until at least one of the running reassignments has ended.
+    async fn wait_for_any(&mut self, schedule: &mut Schedule) -> Result<(), ToolError> {
+        let tps = Vec::from_iter(schedule.running().map(|change| change.tp.clone()));
+        let done_before = schedule.done_count();
         let started_at = Instant::now();
         let mut advanced_at = started_at;
-        let mut last = (tps.len(), 0);
+        let mut last_bytes = 0;
         loop {
             let pending = self.admin.list_reassignments(Some(&tps)).await?;
-            (self.on_progress)((self.done_count + tps.len().saturating_sub(pending.len())) as u64);
+            schedule.finish_except(&pending.iter().map(|moving| &moving.tp).collect());
+            (self.on_progress)(schedule.done_count() as u64);
             if pending.is_empty() {
-                self.done_count += tps.len();
                 return Ok(());
             }
+            let has_ended = schedule.done_count() > done_before;
             if self.disks_checked_at.elapsed() >= DISK_INTERVAL {
                 let (dirs, _) =
                     self.admin.clone().within(DISK_INTERVAL).describe_log_dirs().await?;
                 self.disks_checked_at = Instant::now();
                 self.check_space(&dirs, &pending).await?;
                 self.report_silent_targets(&dirs, &pending);
-                let now = (pending.len(), copied_bytes(&dirs, &pending));
-                if now != last {
-                    last = now;
+                let bytes = copied_bytes(&dirs, &pending);
+                if bytes != last_bytes {
+                    last_bytes = bytes;
                     advanced_at = Instant::now();
                 }
-                if advanced_at.elapsed() >= STALL_TIMEOUT {
+                if !has_ended && advanced_at.elapsed() >= STALL_TIMEOUT {
                     return Err(stalled(&pending[0]));
                 }
             }
-            let pause = (started_at.elapsed() / 10).clamp(POLL_INTERVAL, POLL_INTERVAL_MAX);
+            if has_ended {
+                return Ok(());
+            }
+            let pause = (started_at.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
             tokio::time::sleep(pause).await;
         }
     }
@@ -228,7 +238,7 @@ impl Run<'_> {
                     }
                 }
             }
-            tokio::time::sleep(POLL_INTERVAL.max(started_at.elapsed() / 10)).await;
+            tokio::time::sleep(POLL_INTERVAL_MIN.max(started_at.elapsed() / 10)).await;
         }
     }
 }

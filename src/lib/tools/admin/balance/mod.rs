@@ -1,6 +1,7 @@
 //! Balances the replicas, bytes and leaders of a cluster's brokers, and drains brokers.
 
 mod execute;
+mod schedule;
 #[cfg(test)]
 mod tests;
 mod throttle;

@@ -62,14 +62,14 @@ impl Throttles {
         self.lists.keys().map(String::as_str)
     }
 
-    /// Throttles the new replicas of `batch`, and releases those of the batch before.
+    /// Throttles the new replicas of the `running` reassignments, and releases all others.
     pub(super) async fn list(
         &mut self,
         admin: &Admin,
-        batch: &[ReplicaChange],
+        running: &[&ReplicaChange],
     ) -> Result<(), ClientError> {
         let mut pairs: BTreeMap<(String, String), Vec<String>> = BTreeMap::new();
-        for change in batch {
+        for change in running {
             let added = Vec::from_iter(change.added());
             for (key, brokers) in [(LEADERS, &change.from), (FOLLOWERS, &added)] {
                 let listed =
