@@ -4,10 +4,13 @@ use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
+use klog::internal::protocol::api::k78_share_fetch::{ShareFetchRequest, ShareFetchResponse};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::support::cli::ok_words;
+use crate::support::proxy::ProxiedNode;
 use crate::support::system::{KillOnDrop, output_within};
 use crate::support::{Node, TEST_TIMEOUT, until};
 
@@ -91,6 +94,28 @@ fn only_records_that_were_read_from_stdout_are_accepted() {
     shell.run("take > /dev/full", 1, "No space left");
     shell.check("take -e | cmp - <(seq 6 3000); take -e; take --timeout 1ms", "");
     shell.run("take -c 1 --timeout 1ms", 1, "timed out");
+}
+
+#[test]
+fn no_fetch_waits_before_a_proven_end() {
+    let proxy = ProxiedNode::start();
+    ok_words(&proxy.node, "topic create t -p 1", "");
+    let waits = proxy.record(|it: ShareFetchRequest| it.max_wait_ms);
+    for (input, flags) in [("1\n", ""), ("", ""), ("2\n3\n", " --exec cat")] {
+        ok_words(&proxy.node, "produce t", input);
+        assert_eq!(ok_words(&proxy.node, &format!("consume t --share g -e{flags}"), ""), input);
+        let waits = Vec::from_iter(waits.try_iter());
+        assert!(!waits.is_empty() && waits.iter().all(|ms| *ms == 0), "{input:?}: {waits:?}");
+    }
+}
+
+/// Apache Kafka responds like this while it loads the group's state.
+#[test]
+fn an_empty_fetch_is_not_the_end() {
+    let proxy = ProxiedNode::start();
+    ok_words(&proxy.node, "produce t", "1\n");
+    proxy.mock_next::<ShareFetchRequest>(3, ShareFetchResponse::default());
+    assert_eq!(ok_words(&proxy.node, "consume t --share g -e", ""), "1\n");
 }
 
 #[test]

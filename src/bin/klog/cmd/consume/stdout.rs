@@ -238,6 +238,11 @@ impl TrackedStdout {
         self.read_len <= self.single_steps_len
     }
 
+    /// Returns whether there is a reader that could exit with records left in its buffer.
+    pub fn may_buffer_records(&self) -> bool {
+        self.kind.has_reader() && !self.was_read_one_by_one()
+    }
+
     /// Returns whether the reader's exit can be awaited.
     pub fn knows_reader(&self) -> bool {
         !self.pipeline.is_empty()

@@ -160,15 +160,27 @@ impl ShareConsumer {
         timeout: Duration,
     ) -> Result<Option<ShareEvent>, ClientError> {
         self.shared.update(|state| state.request(records_max));
-        let next = async {
-            loop {
-                if let Some(event) = lock(&self.shared.state).next_event()? {
-                    return Ok(event);
-                }
-                self.shared.wake_caller.notified().await;
-            }
-        };
-        tokio::time::timeout(timeout, next).await.ok().transpose()
+        self.shared.next_event(timeout).await
+    }
+
+    /// Like [`Self::poll`], but does not wait for new records. It also returns `None` once the
+    /// consumer [is caught up](Self::is_caught_up), and then leaves no fetch in flight that would
+    /// delay an acknowledgement or [`Self::close`].
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`Self::poll`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe. If it is cancelled, no event is lost.
+    pub async fn poll_available(
+        &mut self,
+        records_max: usize,
+        timeout: Duration,
+    ) -> Result<Option<ShareEvent>, ClientError> {
+        self.shared.update(|state| state.request_available(records_max));
+        self.shared.next_event(timeout).await
     }
 
     /// Queues acknowledgements, which are sent as soon as possible. Only the first one for a
@@ -193,6 +205,15 @@ impl ShareConsumer {
     /// fetch from each leader.
     pub fn is_idle(&self) -> bool {
         lock(&self.shared.state).is_idle()
+    }
+
+    /// Returns whether the last poll was [`Self::poll_available`], and every leader has had no
+    /// record for it.
+    ///
+    /// The group may still have records: other members may hold them, or a leader may be loading
+    /// the group's state. Only [its offsets](crate::client::Admin::share_group_offsets) show that.
+    pub fn is_caught_up(&self) -> bool {
+        lock(&self.shared.state).is_caught_up()
     }
 
     /// Returns an error that currently prevents heartbeats or fetches. The consumer retries
@@ -222,6 +243,22 @@ impl ShareConsumer {
 }
 
 impl Shared {
+    async fn next_event(&self, timeout: Duration) -> Result<Option<ShareEvent>, ClientError> {
+        let next = async {
+            loop {
+                {
+                    let mut state = lock(&self.state);
+                    let event = state.next_event()?;
+                    if event.is_some() || state.is_caught_up() {
+                        return Ok(event);
+                    }
+                }
+                self.wake_caller.notified().await;
+            }
+        };
+        tokio::time::timeout(timeout, next).await.unwrap_or(Ok(None))
+    }
+
     fn update<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let result = change(&mut lock(&self.state));
         self.wake_driver.notify_one();

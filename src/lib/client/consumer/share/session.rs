@@ -93,6 +93,12 @@ impl Session {
         self.epoch != OPEN_EPOCH || self.in_flight.is_some()
     }
 
+    /// Returns whether a later fetch than `fetch_id` has found nothing, and no request has followed
+    /// that is still in flight.
+    pub fn is_drained_after(&self, fetch_id: u64) -> bool {
+        self.is_drained && self.fetch_id > fetch_id && self.in_flight.is_none()
+    }
+
     pub fn has_locks(&self) -> bool {
         self.locks.values().any(|locks| !locks.is_empty())
     }

@@ -30,6 +30,9 @@ pub(super) struct State {
     last_fetch_id: u64,
     /// `last_fetch_id` at the time when records last arrived.
     busy_fetch_id: Option<u64>,
+    /// `last_fetch_id` at the time when the caller asked for only the records that are available.
+    /// `None` if it waits for records.
+    available_after: Option<u64>,
     has_stale_metadata: bool,
     is_closing: bool,
     heartbeat_error: Option<ClientError>,
@@ -56,6 +59,7 @@ impl State {
             credit: 0,
             last_fetch_id: 0,
             busy_fetch_id: None,
+            available_after: None,
             has_stale_metadata: false,
             is_closing: false,
             heartbeat_error: None,
@@ -65,6 +69,22 @@ impl State {
     }
 
     pub fn request(&mut self, records_max: usize) {
+        if self.available_after.take().is_some() {
+            // Apache Kafka has no records for a fetch that does not wait for the group's state.
+            for session in self.sessions.values_mut() {
+                session.is_drained = false;
+            }
+        }
+        self.set_credit(records_max);
+    }
+
+    /// Like [`Self::request`], but no fetch waits, and an empty broker gets only one.
+    pub fn request_available(&mut self, records_max: usize) {
+        self.available_after = Some(self.last_fetch_id);
+        self.set_credit(records_max);
+    }
+
+    fn set_credit(&mut self, records_max: usize) {
         let queued = self.events.iter().map(|event| {
             if let ShareEvent::Records(records) = event { records.deliveries().len() } else { 0 }
         });
@@ -98,13 +118,23 @@ impl State {
     }
 
     pub fn is_idle(&self) -> bool {
-        let drained = self
-            .sessions
-            .values()
-            .filter(|session| session.is_drained)
-            .flat_map(|session| session.assigned.keys().copied());
-        let is_busy = !self.events.is_empty() || self.sessions.values().any(Session::has_locks);
-        !is_busy && !self.assignment.is_empty() && BTreeSet::from_iter(drained) == self.assignment
+        let has_locks = self.sessions.values().any(Session::has_locks);
+        !has_locks && self.is_drained(|session| session.is_drained)
+    }
+
+    /// Returns whether every leader has had nothing since [`Self::request_available`].
+    pub fn is_caught_up(&self) -> bool {
+        self.available_after
+            .is_some_and(|fetch_id| self.is_drained(|session| session.is_drained_after(fetch_id)))
+    }
+
+    /// Returns whether no event is left, and the `drained` sessions have the whole assignment.
+    fn is_drained(&self, drained: impl Fn(&Session) -> bool) -> bool {
+        let sessions = self.sessions.values().filter(|session| drained(session));
+        let keys = sessions.flat_map(|session| session.assigned.keys().copied());
+        self.events.is_empty()
+            && !self.assignment.is_empty()
+            && BTreeSet::from_iter(keys) == self.assignment
     }
 
     pub fn has_session(&self, broker: BrokerId) -> bool {
@@ -209,6 +239,9 @@ impl State {
         let mut free = self.credit;
         let mut waiting = Vec::new();
         for (broker, session) in &mut self.sessions {
+            if self.available_after.is_some_and(|fetch_id| session.is_drained_after(fetch_id)) {
+                continue;
+            }
             if let Some(InFlight::Fetch { records_max }) = session.in_flight {
                 free = free.saturating_sub(records_max);
             } else if !session.assigned.is_empty() && session.backoff_until <= Some(now) {
@@ -227,7 +260,8 @@ impl State {
             }
             let mut template = self.fetch_template.clone();
             // Do not wait at an empty broker while another one has a backlog.
-            if Some(session.fetch_id) <= self.busy_fetch_id {
+            let may_have_backlog = Some(session.fetch_id) <= self.busy_fetch_id;
+            if may_have_backlog || self.available_after.is_some() {
                 template.max_wait_ms = 0;
             }
             self.last_fetch_id += 1;

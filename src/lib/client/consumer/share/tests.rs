@@ -162,6 +162,45 @@ fn brokers_share_the_record_limit_and_take_turns() {
 }
 
 #[test]
+fn request_for_available_records_asks_each_broker_once_without_waiting() {
+    let mut script = Script::new(2, 0);
+    for _ in 0..2 {
+        script.state.request_available(1);
+        for broker in 0..2 {
+            assert!(!script.state.is_caught_up());
+            let requests = script.state.requests(script.now);
+            let [(to, Request::Fetch(request))] = &requests[..] else { panic!("{requests:?}") };
+            assert_eq!((to.get(), request.max_wait_ms), (broker, 0));
+            assert!(!script.state.is_caught_up());
+            script.fetched(broker, Vec::new(), &[]);
+        }
+        assert!(script.state.is_caught_up());
+        script.expect(&[]);
+    }
+    script.state.request(1);
+    assert!(!script.state.is_caught_up() && !script.state.is_idle());
+    script.expect(&["0@2 fetch 1"]);
+}
+
+#[test]
+fn consumer_is_caught_up_only_after_its_acknowledgements_and_a_new_fetch() {
+    let mut script = Script::new(1, 0);
+    let deliveries = script.acquire_two();
+    script.state.request(1);
+    script.expect(&["0@1 fetch 1"]);
+    script.state.acknowledge(&deliveries[0], Release);
+    script.state.request_available(1);
+    script.fetched(0, Vec::new(), &[]);
+    assert!(!script.state.is_caught_up());
+    script.expect(&["0@2 ack 0-0[2]"]);
+    script.acknowledged(ErrorCode::None);
+    assert!(!script.state.is_caught_up());
+    script.expect(&["0@3 fetch 1"]);
+    script.fetched(0, Vec::new(), &[]);
+    assert!(script.state.is_caught_up());
+}
+
+#[test]
 fn only_acquired_records_are_delivered_and_missing_offsets_are_gaps() {
     let mut script = Script::new(1, 4);
     script.expect(&["0@0 fetch 4"]);

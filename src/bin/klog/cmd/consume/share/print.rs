@@ -78,6 +78,8 @@ struct Unaccepted {
 impl RecordWriter<'_> {
     async fn print_all(&mut self, queue: &mut Queue<'_>) -> anyhow::Result<()> {
         let mut window = 1;
+        // Whether a poll has timed out since the last records.
+        let mut has_waited = false;
         while queue.is_open() {
             if self.stdout.is_reader_closed() {
                 return Err(io::Error::from(io::ErrorKind::BrokenPipe).into());
@@ -86,12 +88,23 @@ impl RecordWriter<'_> {
                 if self.stdout.is_reader_closed() {
                     continue;
                 }
+                if queue.is_caught_up() {
+                    // At the end, all that was read counts as processed. So a reader like `head`
+                    // first gets the time of a poll to exit with records in its buffer.
+                    if has_waited || !self.stdout.may_buffer_records() {
+                        let printed = self.unaccepted.iter().map(|it| (&it.tp, it.delivery));
+                        queue.check_drained(&Vec::from_iter(printed)).await?;
+                    }
+                    continue;
+                }
+                has_waited = true;
                 // A locked record would count as lag, and keep `-e` from ending in every member.
                 let read_len = self.stdout.read().all;
                 self.accept(queue, read_len)?;
                 queue.check_end().await?;
                 continue;
             };
+            has_waited = false;
             let started = Instant::now();
             self.write(queue, &records)?;
             self.accept_read(queue)?;

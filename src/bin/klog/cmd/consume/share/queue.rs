@@ -1,6 +1,6 @@
 //! Polls the share consumer and decides when the run ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
@@ -45,6 +45,9 @@ pub struct Queue<'a> {
     received: u64,
     /// Whether `-e` or `--timeout` has ended the run.
     is_finished: bool,
+    /// Whether a poll waits for new records. With `-e`, it does so only after a poll has found
+    /// none, because a waiting fetch delays the acknowledgements and the close.
+    waits_for_records: bool,
     last_activity: Instant,
     /// When the consumer first had nothing to do after its last records.
     idle_since: Option<Instant>,
@@ -81,6 +84,7 @@ impl<'a> Queue<'a> {
             options,
             received: 0,
             is_finished: false,
+            waits_for_records: !options.exit,
             last_activity: Instant::now(),
             idle_since: None,
             next_lag_check: Instant::now(),
@@ -102,10 +106,25 @@ impl<'a> Queue<'a> {
     /// Waits briefly for up to `records_max` records. Cancel safe.
     pub async fn poll(&mut self, records_max: usize) -> Result<Option<ShareRecords>, ClientError> {
         let left = self.options.count.map_or(u64::MAX, |count| count.saturating_sub(self.received));
-        let records =
-            self.next_records(left.min(records_max as u64) as usize, POLL_TIMEOUT).await?;
+        let records_max = left.min(records_max as u64) as usize;
+        let event = if self.waits_for_records {
+            self.consumer.poll(records_max, POLL_TIMEOUT).await?
+        } else {
+            self.consumer.poll_available(records_max, POLL_TIMEOUT).await?
+        };
+        if event.is_some() {
+            self.waits_for_records = !self.options.exit;
+        } else if self.is_caught_up() {
+            self.waits_for_records = true;
+        }
+        let records = self.on_event(event);
         self.received += records.as_ref().map_or(0, |records| records.deliveries().len() as u64);
         Ok(records)
+    }
+
+    /// Returns whether the last poll has ended early, because no record was available.
+    pub fn is_caught_up(&self) -> bool {
+        self.consumer.is_caught_up()
     }
 
     /// Stops requesting records, and releases any that arrive within a short time. Cancel safe.
@@ -123,6 +142,9 @@ impl<'a> Queue<'a> {
 
     pub fn acknowledge(&mut self, deliveries: &[ShareDelivery], outcome: AcknowledgeType) {
         self.consumer.acknowledge(deliveries, outcome);
+        if !deliveries.is_empty() {
+            self.waits_for_records = !self.options.exit;
+        }
         STATUS.held_records.set(STATUS.held_records.get().saturating_sub(deliveries.len() as u64));
         if outcome == AcknowledgeType::Accept && !deliveries.is_empty() {
             STATUS.records_out.add(deliveries.len() as u64);
@@ -156,7 +178,12 @@ impl<'a> Queue<'a> {
         records_max: usize,
         wait: Duration,
     ) -> Result<Option<ShareRecords>, ClientError> {
-        match self.consumer.poll(records_max, wait).await? {
+        let event = self.consumer.poll(records_max, wait).await?;
+        Ok(self.on_event(event))
+    }
+
+    fn on_event(&mut self, event: Option<ShareEvent>) -> Option<ShareRecords> {
+        match event {
             Some(ShareEvent::Records(records)) => {
                 STATUS.held_records.add(records.deliveries().len() as u64);
                 STATUS.records_in.add(records.deliveries().len() as u64);
@@ -169,7 +196,7 @@ impl<'a> Queue<'a> {
                 if self.consumer.retriable_error().is_none() {
                     self.out.recovered(Side::Source);
                 }
-                return Ok(Some(records));
+                return Some(records);
             }
             Some(ShareEvent::Unconfirmed { tp, count, error }) => {
                 self.out.warn(format!(
@@ -179,7 +206,7 @@ impl<'a> Queue<'a> {
             }
             _ => {}
         }
-        Ok(None)
+        None
     }
 
     /// Restarts the idle timers after a record was processed.
@@ -189,8 +216,31 @@ impl<'a> Queue<'a> {
         self.failing_since = None;
     }
 
+    /// Ends the run if the group's offsets show that it has no records but the `printed` ones,
+    /// which the caller accepts before the close. Call it after [`Self::is_caught_up`].
+    pub async fn check_drained(
+        &mut self,
+        printed: &[(&TopicPartition, ShareDelivery)],
+    ) -> anyhow::Result<()> {
+        let locked = printed.iter().filter(|(_, delivery)| self.consumer.is_locked(delivery));
+        let locked = BTreeSet::from_iter(locked.map(|(tp, delivery)| (*tp, delivery.offset())));
+        let remaining = self.remaining(Duration::ZERO, &locked);
+        let remaining = self.shutdown.run_until_cancelled(remaining).await;
+        match remaining {
+            Some(Ok(Remaining::Nothing)) => self.is_finished = true,
+            Some(Err(cause)) if !cause.is_retriable() => return Err(cause.into()),
+            // `check_end` handles these after a poll that has waited.
+            Some(Ok(Remaining::Records | Remaining::HeldBack(_)) | Err(_)) | None => {}
+        }
+        Ok(())
+    }
+
     /// Applies `-e` and `--timeout`. Call it when no record is being processed.
     pub async fn check_end(&mut self) -> anyhow::Result<()> {
+        // No fetch has waited, so this is not idle time yet.
+        if self.is_caught_up() {
+            return self.check_drained(&[]).await;
+        }
         let mut error = self.consumer.retriable_error();
         let mut idle_for = None;
         if self.consumer.is_idle() {
@@ -202,7 +252,9 @@ impl<'a> Queue<'a> {
             if Instant::now() < self.next_lag_check {
                 return Ok(());
             }
-            let remaining = self.shutdown.run_until_cancelled(self.remaining(idle_for)).await;
+            let printed = BTreeSet::new();
+            let remaining = self.remaining(idle_for, &printed);
+            let remaining = self.shutdown.run_until_cancelled(remaining).await;
             match remaining.unwrap_or(Ok(Remaining::Records)) {
                 Ok(Remaining::Nothing) => self.is_finished = true,
                 Ok(Remaining::Records) => {}
@@ -308,16 +360,27 @@ impl<'a> Queue<'a> {
     }
 
     /// An empty fetch is not enough, because other members may still release their records.
-    async fn remaining(&self, idle_for: Duration) -> Result<Remaining, ClientError> {
+    async fn remaining(
+        &self,
+        idle_for: Duration,
+        printed: &BTreeSet<(&TopicPartition, Offset)>,
+    ) -> Result<Remaining, ClientError> {
         let ends = start::watermarks(self.client, &self.topics).await?;
         let offsets = self.client.admin().share_group_offsets(self.group.name).await?;
         let is_drained = |tp: &TopicPartition| {
             let (start, lag) =
                 offsets.get(tp).map_or((None, None), |offset| (offset.start, offset.lag));
+            let is_printed_up_to = |end: Offset| {
+                start.is_some_and(|start| {
+                    let left =
+                        printed.iter().filter(|it| it.0 == tp && (start..end).contains(&it.1));
+                    left.count() as i64 == (end - start).get()
+                })
+            };
             lag == Some(0)
-                || ends
-                    .of(tp)
-                    .is_some_and(|(log_start, end)| start.max(Some(log_start)) >= Some(end))
+                || ends.of(tp).is_some_and(|(log_start, end)| {
+                    start.max(Some(log_start)) >= Some(end) || is_printed_up_to(end)
+                })
                 || (start.is_none() && idle_for >= UNKNOWN_LAG_WAIT)
         };
         let open: Vec<_> = ends.partitions().filter(|tp| !is_drained(tp)).cloned().collect();
