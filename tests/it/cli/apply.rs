@@ -1,10 +1,17 @@
-//! `klog topic apply` with many topics, `--check` and `--prune`.
+//! `klog topic apply` with many topics, `--check` and `--prune`, and `klog apply` with many users.
+
+use std::sync::mpsc;
 
 use klog::internal::protocol::api::ApiKey;
 use klog::internal::protocol::api::k19_create_topics::CreateTopicsRequest;
 use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::internal::protocol::api::k37_create_partitions::CreatePartitionsRequest;
 use klog::internal::protocol::api::k44_incremental_alter_configs::IncrementalAlterConfigsRequest;
+use klog::internal::protocol::api::k49_alter_client_quotas::AlterClientQuotasRequest;
+use klog::internal::protocol::api::k51_alter_user_scram_credentials::{
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ResponseResult,
+};
+use klog::internal::protocol::error::ErrorCode;
 use serde_json::Value;
 
 use crate::support::Node;
@@ -84,7 +91,7 @@ fn a_request_without_a_response_puts_only_its_own_topics_in_doubt() {
     // The second topic is too large to share a request.
     let file = "topics: {a: {}, b: {partitions: 5000}, c: {}}";
     proxy.before(ApiKey::CreateTopics, |_, _| ());
-    let (_release, released) = std::sync::mpsc::channel::<()>();
+    let (_release, released) = mpsc::channel::<()>();
     proxy.before(ApiKey::CreateTopics, move |request, _| {
         released.recv().unwrap_err();
         request.clear();
@@ -95,6 +102,85 @@ fn a_request_without_a_response_puts_only_its_own_topics_in_doubt() {
     assert!(output.stderr.contains("topic 'b': no result"), "{output:?}");
     assert!(output.stderr.contains("topic 'c': not sent"), "{output:?}");
     assert_eq!(output.stderr.matches("may still have been applied").count(), 1, "{output:?}");
+}
+
+/// Returns `NAME: RESULT` for each change of `klog apply`. An error code replaces a result.
+fn changes(json: &str) -> Vec<String> {
+    let report: Value = serde_json::from_str(json).unwrap();
+    let line = |step: &Value| {
+        let result = step.get("result").unwrap_or(&step["error"]["code"]);
+        format!("{}: {result}", step["name"]).replace('"', "")
+    };
+    report["steps"].as_array().unwrap().iter().map(line).collect()
+}
+
+#[test]
+fn users_quotas_and_group_configs_share_requests() {
+    let proxy = ProxiedNode::start();
+    let users = proxy
+        .record(|it: AlterUserScramCredentialsRequest| (it.upsertions.len(), it.deletions.len()));
+    let quotas = proxy.record(|it: AlterClientQuotasRequest| (it.validate_only, it.entries.len()));
+    let groups =
+        proxy.record(|it: IncrementalAlterConfigsRequest| (it.validate_only, it.resources.len()));
+    let quota = |n| format!("- {{user: u{n}, limits: {{producer_byte_rate: 1000}}}}\n");
+    let file = format!(
+        "users: [{{name: a, password: pw}}, {{name: b, password: pw}}, {{name: c, password: pw}}]
+group-configs: {{g: {{share.delivery.count.limit: 7}}, h: {{share.delivery.count.limit: 8}}}}
+quotas:
+{}",
+        String::from_iter((0..2001).map(quota))
+    );
+    ok_words(&proxy.node, "apply -f - -y", &file);
+    let written = |requests: mpsc::Receiver<(bool, usize)>| {
+        Vec::from_iter(requests.try_iter().filter(|(is_check, _)| !is_check).map(|(_, len)| len))
+    };
+    assert_eq!(written(quotas), [2000, 1]);
+    assert_eq!(written(groups), [2]);
+    assert_eq!(Vec::from_iter(users.try_iter()), [(6, 0)]);
+
+    ok_words(&proxy.node, "apply -f - -y --prune", "users: []");
+    assert_eq!(Vec::from_iter(users.try_iter()), [(0, 3), (0, 3)]);
+    assert_eq!(ok_words(&proxy.node, "user list --no-headers", ""), "");
+}
+
+#[test]
+fn quotas_of_one_request_fail_separately() {
+    let node = Node::start();
+    let file = "quotas:
+- {user: a, limits: {producer_byte_rate: 1000}}
+- {user: b, limits: {rate: 1}}
+- {user: c, limits: {producer_byte_rate: 1000}}";
+    let output = run_words(&node, "apply -f - -y --json", file);
+    let mut failed = changes(&output.stdout);
+    failed.retain(|line| line.contains("INVALID_REQUEST"));
+    assert_eq!(failed, ["user 'b': INVALID_REQUEST"], "{output:?}");
+}
+
+/// Apache Kafka accepts only one credential per user in a request, and reorders the results.
+#[test]
+fn users_of_one_request_fail_separately() {
+    let proxy = ProxiedNode::start();
+    let (sender, sizes) = mpsc::channel();
+    proxy.mock_with(move |request: AlterUserScramCredentialsRequest| {
+        sender.send(request.upsertions.len()).unwrap();
+        let mut results = Vec::new();
+        for own in request.upsertions.chunk_by(|a, b| a.name == b.name).rev() {
+            let code = match (own.len(), own[0].name.as_str(), own[0].mechanism) {
+                (2, ..) => ErrorCode::DuplicateResource,
+                (_, "a", 1) | (_, "b", 2) => ErrorCode::InvalidRequest,
+                _ => ErrorCode::None,
+            };
+            let user = own[0].name.clone();
+            results.push(ResponseResult { user, error_code: code.code(), error_message: None });
+        }
+        Some(AlterUserScramCredentialsResponse { results, ..Default::default() })
+    });
+    let file = "users: [{name: a, password: pw}, {name: b, password: pw}, {name: c, password: pw}]";
+    let output = run_words(&proxy.node, "apply -f - -y --json", file);
+    assert_eq!(changes(&output.stdout), ["a: INVALID_REQUEST", "b: INVALID_REQUEST", "c: done"]);
+    assert_eq!(Vec::from_iter(sizes.try_iter()), [6, 3, 2]);
+    assert_eq!(output.stderr.matches("was set for").count(), 1, "{output:?}");
+    assert!(output.stderr.contains("'b' was set for SCRAM-SHA-256"), "{output:?}");
 }
 
 #[test]

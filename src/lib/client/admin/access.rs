@@ -4,20 +4,22 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::{Admin, ClientError, ItemResults, not_controller_in, write_unless};
-use crate::client::{AuthFailure, Client, Effect, LoginMechanism, Recipient};
+use super::batch::{Change, Results};
+use super::{Admin, ClientError, ItemResults, not_controller_in};
+use crate::client::{AuthFailure, Client, LoginMechanism, Recipient};
 use crate::host;
 use crate::protocol::api::k48_describe_client_quotas::{
     DescribeClientQuotasRequest, RequestComponent,
 };
 use crate::protocol::api::k49_alter_client_quotas::{
-    AlterClientQuotasRequest, RequestEntity, RequestEntry, RequestOp,
+    AlterClientQuotasRequest, AlterClientQuotasResponse, RequestEntity, RequestEntry, RequestOp,
 };
 use crate::protocol::api::k50_describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, RequestUser,
 };
 use crate::protocol::api::k51_alter_user_scram_credentials::{
-    AlterUserScramCredentialsRequest, RequestDeletion, RequestUpsertion,
+    AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, RequestDeletion,
+    RequestUpsertion,
 };
 use crate::security::{Mechanism, Password, SaslMechanism};
 
@@ -42,6 +44,16 @@ pub enum CredentialChange<'a> {
 /// A quota entity: a map from entity type (`user`, `client-id` or `ip`) to name. `None` selects the
 /// default entity.
 pub type QuotaOwner = BTreeMap<String, Option<String>>;
+
+/// An entity, and the new value of each quota that changes. `None` removes the quota.
+type QuotaChanges = (QuotaOwner, Vec<(String, Option<f64>)>);
+
+/// The changes of one user's credentials, with the passwords hashed.
+struct UserChanges {
+    user: String,
+    deletions: Vec<RequestDeletion>,
+    upsertions: Vec<RequestUpsertion>,
+}
 
 impl Admin {
     /// Describes the SCRAM credentials of `users`, or of all users if it is empty.
@@ -96,41 +108,21 @@ impl Admin {
         user: &str,
         changes: &[CredentialChange<'_>],
     ) -> Result<(), ClientError> {
-        let mut request = AlterUserScramCredentialsRequest::default();
-        for change in changes {
-            match change {
-                CredentialChange::Delete(mechanism) => {
-                    request.deletions.push(RequestDeletion {
-                        name: user.to_owned(),
-                        mechanism: mechanism.number(),
-                    });
-                }
-                CredentialChange::Set(ScramCredential { mechanism, iterations }, password) => {
-                    let mut salt = [0; 24];
-                    host::random::fill(&mut salt);
-                    let salted = mechanism.salted(password, &salt, iterations.unsigned_abs());
-                    request.upsertions.push(RequestUpsertion {
-                        name: user.to_owned(),
-                        mechanism: mechanism.number(),
-                        iterations: *iterations,
-                        salt: Bytes::copy_from_slice(&salt),
-                        salted_password: salted.into(),
-                    });
-                }
-            }
-        }
+        self.send_changes(&[UserChanges::new(user, changes)], false).await?.remove(0).result
+    }
 
-        let request = self.client.request(Recipient::Controller, &request).effect(Effect::Write);
-        let response = request
-            .retry(|r| not_controller_in(r.results.iter().map(|result| result.error_code)))
-            .send()
-            .await?;
-        let result = response
-            .results
-            .into_iter()
-            .next()
-            .map(|result| (result.error_code, result.error_message));
-        ClientError::check_item(|| subject(user), result)
+    /// Like [`Admin::alter_user`], for several distinct users. Each changes atomically.
+    pub async fn alter_users(
+        &self,
+        users: &[(&str, Vec<CredentialChange<'_>>)],
+    ) -> Result<ItemResults<String, ()>, ClientError> {
+        let mut changes = Vec::with_capacity(users.len());
+        for (user, credentials) in users {
+            changes.push(UserChanges::new(user, credentials));
+        }
+        let outcomes = self.send_changes(&changes, false).await?;
+        let names = changes.into_iter().map(|change| change.user);
+        Ok(names.zip(outcomes.into_iter().map(|outcome| outcome.result)).collect())
     }
 
     /// Signs in as `user` on a new connection, and returns whether the broker accepts the password.
@@ -199,33 +191,132 @@ impl Admin {
         limits: &[(String, Option<f64>)],
         validate_only: bool,
     ) -> Result<(), ClientError> {
-        let entity = owner.iter().map(|(kind, name)| RequestEntity {
+        let change = (owner.clone(), limits.to_vec());
+        self.send_changes(&[change], validate_only).await?.remove(0).result
+    }
+
+    /// Like [`Admin::alter_quotas`], for several distinct entities. Each changes atomically.
+    pub async fn alter_many_quotas(
+        &self,
+        entities: &[QuotaChanges],
+        validate_only: bool,
+    ) -> Result<ItemResults<QuotaOwner, ()>, ClientError> {
+        let outcomes = self.send_changes(entities, validate_only).await?;
+        let owners = entities.iter().map(|(owner, _)| owner.clone());
+        Ok(owners.zip(outcomes.into_iter().map(|outcome| outcome.result)).collect())
+    }
+}
+
+impl UserChanges {
+    fn new(user: &str, changes: &[CredentialChange<'_>]) -> UserChanges {
+        let mut deletions = Vec::new();
+        let mut upsertions = Vec::new();
+        for change in changes {
+            match change {
+                CredentialChange::Delete(mechanism) => {
+                    deletions.push(RequestDeletion {
+                        name: user.to_owned(),
+                        mechanism: mechanism.number(),
+                    });
+                }
+                CredentialChange::Set(ScramCredential { mechanism, iterations }, password) => {
+                    let mut salt = [0; 24];
+                    host::random::fill(&mut salt);
+                    let salted = mechanism.salted(password, &salt, iterations.unsigned_abs());
+                    upsertions.push(RequestUpsertion {
+                        name: user.to_owned(),
+                        mechanism: mechanism.number(),
+                        iterations: *iterations,
+                        salt: Bytes::copy_from_slice(&salt),
+                        salted_password: salted.into(),
+                    });
+                }
+            }
+        }
+        UserChanges { user: user.to_owned(), deletions, upsertions }
+    }
+}
+
+impl Change for UserChanges {
+    type Request = AlterUserScramCredentialsRequest;
+    type Output = ();
+
+    fn weight(&self) -> usize {
+        self.deletions.len() + self.upsertions.len()
+    }
+
+    fn subject(&self) -> String {
+        subject(&self.user)
+    }
+
+    fn request(batch: &[&Self], _: i32, _: bool) -> AlterUserScramCredentialsRequest {
+        AlterUserScramCredentialsRequest {
+            deletions: batch.iter().flat_map(|it| &it.deletions).cloned().collect(),
+            upsertions: batch.iter().flat_map(|it| &it.upsertions).cloned().collect(),
+        }
+    }
+
+    fn error_code(response: &AlterUserScramCredentialsResponse) -> i16 {
+        not_controller_in(response.results.iter().map(|result| result.error_code))
+    }
+
+    fn results(batch: &[&Self], response: AlterUserScramCredentialsResponse) -> Results<()> {
+        let mut by_user = BTreeMap::new();
+        for result in response.results {
+            by_user.insert(result.user, (result.error_code, result.error_message));
+        }
+        let result = |change: &UserChanges| {
+            ClientError::check_item(|| change.subject(), by_user.get(&change.user).cloned())
+        };
+        batch.iter().copied().map(result).collect()
+    }
+}
+
+impl Change for QuotaChanges {
+    type Request = AlterClientQuotasRequest;
+    type Output = ();
+
+    fn weight(&self) -> usize {
+        self.1.len()
+    }
+
+    fn subject(&self) -> String {
+        "quotas".to_owned()
+    }
+
+    fn request(batch: &[&Self], _: i32, validate_only: bool) -> AlterClientQuotasRequest {
+        let part = |(kind, name): (&String, &Option<String>)| RequestEntity {
             entity_type: kind.clone(),
             entity_name: name.clone(),
-        });
+        };
         let op = |(key, value): &(String, Option<f64>)| RequestOp {
             key: key.clone(),
             value: value.unwrap_or_default(),
             remove: value.is_none(),
         };
-        let entries =
-            vec![RequestEntry { entity: entity.collect(), ops: limits.iter().map(op).collect() }];
-        let request = AlterClientQuotasRequest { entries, validate_only };
+        let entry = |(owner, limits): &QuotaChanges| RequestEntry {
+            entity: owner.iter().map(part).collect(),
+            ops: limits.iter().map(op).collect(),
+        };
+        let entries = batch.iter().copied().map(entry).collect();
+        AlterClientQuotasRequest { entries, validate_only }
+    }
 
-        let request = self
-            .client
-            .request(Recipient::Controller, &request)
-            .effect(write_unless(validate_only));
-        let response = request
-            .retry(|r| not_controller_in(r.entries.iter().map(|entry| entry.error_code)))
-            .send()
-            .await?;
-        let result = response
-            .entries
-            .into_iter()
-            .next()
-            .map(|entry| (entry.error_code, entry.error_message));
-        ClientError::check_item(|| "quotas".to_owned(), result)
+    fn error_code(response: &AlterClientQuotasResponse) -> i16 {
+        not_controller_in(response.entries.iter().map(|entry| entry.error_code))
+    }
+
+    /// Brokers reorder the entries, and the parts of an entity.
+    fn results(batch: &[&Self], response: AlterClientQuotasResponse) -> Results<()> {
+        let mut by_owner = BTreeMap::new();
+        for entry in response.entries {
+            let parts = entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name));
+            by_owner.insert(QuotaOwner::from_iter(parts), (entry.error_code, entry.error_message));
+        }
+        let result = |change: &QuotaChanges| {
+            ClientError::check_item(|| change.subject(), by_owner.get(&change.0).cloned())
+        };
+        batch.iter().copied().map(result).collect()
     }
 }
 

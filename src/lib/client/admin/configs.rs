@@ -267,9 +267,27 @@ impl Admin {
         topics: Vec<(String, Vec<AlterConfig>)>,
         validate_only: bool,
     ) -> Result<ItemResults<String, ()>, ClientError> {
-        let mut changes = Vec::with_capacity(topics.len());
-        for (name, configs) in topics {
-            changes.push((ConfigResource { kind: ConfigKind::Topic, name }, configs));
+        self.alter_named_configs(ConfigKind::Topic, topics, validate_only).await
+    }
+
+    /// Like [`Admin::alter_topic_configs`], for groups.
+    pub async fn alter_many_group_configs(
+        &self,
+        groups: Vec<(String, Vec<AlterConfig>)>,
+        validate_only: bool,
+    ) -> Result<ItemResults<String, ()>, ClientError> {
+        self.alter_named_configs(ConfigKind::Group, groups, validate_only).await
+    }
+
+    async fn alter_named_configs(
+        &self,
+        kind: ConfigKind,
+        resources: Vec<(String, Vec<AlterConfig>)>,
+        validate_only: bool,
+    ) -> Result<ItemResults<String, ()>, ClientError> {
+        let mut changes = Vec::with_capacity(resources.len());
+        for (name, configs) in resources {
+            changes.push((ConfigResource { kind, name }, configs));
         }
         let outcomes = self.send_changes(&changes, validate_only).await?;
         let names = changes.into_iter().map(|(resource, _)| resource.name);

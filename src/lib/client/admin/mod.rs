@@ -50,7 +50,7 @@ use crate::types::{PartitionIndex, TopicName, TopicPartition};
 /// Methods that take several items return a result for each, so one failure does not affect the
 /// others. Check both the outer result and the per-item results.
 ///
-/// Changes of many topics are split into several requests. Items that a quota throttles (KIP-599)
+/// Changes of many items are split into several requests. Items that a quota throttles (KIP-599)
 /// are retried after the throttle time, until none has succeeded for `default.api.timeout.ms`.
 ///
 /// # Examples

@@ -5,6 +5,7 @@ pub mod balance;
 pub mod groups;
 pub mod health;
 pub mod ineffective;
+pub mod item_results;
 pub mod lag;
 pub mod lag_age;
 pub mod listeners;

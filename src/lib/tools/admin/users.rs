@@ -1,6 +1,7 @@
 //! Sets and deletes the SCRAM credentials of users.
 
 use super::acls;
+use super::item_results::each_result;
 use crate::client::{
     Acl, Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential,
 };
@@ -8,6 +9,17 @@ use crate::records::text::{list_of, shell_quote};
 use crate::tools::{Reporter, ToolError};
 
 const DEFAULT_ITERATIONS: i32 = 4096;
+
+/// A user's new password, and the credentials that get it.
+#[derive(Clone, Copy)]
+pub struct NewPassword<'a> {
+    /// The user name.
+    pub user: &'a str,
+    /// At least one credential, each of another mechanism.
+    pub credentials: &'a [ScramCredential],
+    /// The password in plain text.
+    pub password: &'a str,
+}
 
 /// Fetches a user's credentials. An unknown user has none.
 pub async fn fetch_credentials(
@@ -53,22 +65,47 @@ pub async fn set_password(
     password: &str,
     reporter: &dyn Reporter,
 ) -> Result<(), ClientError> {
-    match set_batch(admin, user, credentials, password, reporter).await {
-        Err(error) if error.code() == Some(ErrorCode::DuplicateResource) => (),
-        result => return result,
-    }
-    for (done_count, one) in credentials.chunks(1).enumerate() {
-        if let Err(error) = set_batch(admin, user, one, password, reporter).await {
-            if done_count > 0 {
-                reporter.warn(&format!(
-                    "the password of '{user}' was set for {}",
-                    mechanisms_of(&credentials[..done_count])
-                ));
-            }
-            return Err(error);
+    set_passwords(admin, &[NewPassword { user, credentials, password }], reporter).await.remove(0)
+}
+
+/// Like [`set_password`], for several users, who share the requests. Returns the result of each.
+pub async fn set_passwords(
+    admin: &Admin,
+    passwords: &[NewPassword<'_>],
+    reporter: &dyn Reporter,
+) -> Vec<Result<(), ClientError>> {
+    let mut results = set_batch(admin, passwords, reporter).await;
+    // Apache Kafka takes one credential of each user in a request.
+    let mut unfinished = Vec::new();
+    for (index, result) in results.iter().enumerate() {
+        if result.as_ref().is_err_and(|error| error.code() == Some(ErrorCode::DuplicateResource)) {
+            unfinished.push(index);
         }
     }
-    Ok(())
+
+    let mut done_count = 0;
+    while !unfinished.is_empty() {
+        let mut batch = Vec::new();
+        for index in &unfinished {
+            let new = passwords[*index];
+            let credentials = new.credentials.get(done_count..=done_count).unwrap_or_default();
+            batch.push(NewPassword { credentials, ..new });
+        }
+        let outcomes = set_batch(admin, &batch, reporter).await;
+        for (index, result) in std::mem::take(&mut unfinished).into_iter().zip(outcomes) {
+            let NewPassword { user, credentials, .. } = passwords[index];
+            if result.is_err() && done_count > 0 {
+                let done = mechanisms_of(&credentials[..done_count]);
+                reporter.warn(&format!("the password of '{user}' was set for {done}"));
+            }
+            if result.is_ok() && done_count + 1 < credentials.len() {
+                unfinished.push(index);
+            }
+            results[index] = result;
+        }
+        done_count += 1;
+    }
+    results
 }
 
 /// Returns the ACLs that must go with the credentials that [`delete`] removes. A later user of the
@@ -110,57 +147,85 @@ pub async fn delete(
     dry_run: bool,
 ) -> Result<Vec<Mechanism>, ToolError> {
     let existing = fetch_credentials(admin, user).await?;
-    let mut removed = Vec::new();
-    let has =
-        |mechanism: Mechanism| existing.iter().any(|existing| existing.mechanism == mechanism);
     let wanted = only.map_or(Mechanism::ALL.to_vec(), |only| vec![only]);
-    for (index, &mechanism) in wanted.iter().enumerate() {
+    if dry_run {
+        return Ok(wanted.into_iter().filter(|mechanism| has(&existing, *mechanism)).collect());
+    }
+    delete_many(admin, &[(user.to_owned(), existing)], &wanted).await.remove(0)
+}
+
+/// Deletes the `mechanisms` of several users, who share the requests and are listed with the
+/// credentials that they have. Returns for each user the mechanisms that had a credential.
+pub async fn delete_many(
+    admin: &Admin,
+    users: &[(String, Vec<ScramCredential>)],
+    mechanisms: &[Mechanism],
+) -> Vec<Result<Vec<Mechanism>, ToolError>> {
+    let mut results: Vec<Result<Vec<Mechanism>, ToolError>> = Vec::new();
+    results.resize_with(users.len(), || Ok(Vec::new()));
+    for (position, &mechanism) in mechanisms.iter().enumerate() {
         // Delete even a credential that was not listed, because the broker's metadata may be stale.
-        let mut existed = false;
-        if !dry_run {
-            let deleted = admin.alter_user(user, &[CredentialChange::Delete(mechanism)]).await;
-            existed = match deleted {
-                Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => false,
+        let indexes = Vec::from_iter((0..users.len()).filter(|index| results[*index].is_ok()));
+        let mut batch = Vec::new();
+        for index in &indexes {
+            batch.push((users[*index].0.as_str(), vec![CredentialChange::Delete(mechanism)]));
+        }
+        let outcomes = each_result(admin.alter_users(&batch).await, batch.len());
+        for (index, outcome) in indexes.into_iter().zip(outcomes) {
+            let (user, existing) = &users[index];
+            let existed = match outcome {
+                Ok(()) => true,
+                Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => {
+                    has(existing, mechanism)
+                }
                 // Each request deletes one mechanism, so others may remain.
                 Err(error) => {
-                    return Err(match wanted[index + 1..].iter().find(|later| has(**later)) {
+                    let left = mechanisms[position + 1..].iter().find(|it| has(existing, **it));
+                    results[index] = Err(match left {
                         Some(left) => ToolError::from(error).context(format!(
                             "user '{user}' can still authenticate, at least with {left}"
                         )),
                         None => error.into(),
                     });
+                    continue;
                 }
-                Ok(()) => true,
             };
-        }
-        if existed || has(mechanism) {
-            removed.push(mechanism);
+            if existed && let Ok(removed) = &mut results[index] {
+                removed.push(mechanism);
+            }
         }
     }
-    Ok(removed)
+    results
 }
 
 async fn set_batch(
     admin: &Admin,
-    user: &str,
-    batch: &[ScramCredential],
-    password: &str,
+    batch: &[NewPassword<'_>],
     reporter: &dyn Reporter,
-) -> Result<(), ClientError> {
-    let changes: Vec<_> =
-        batch.iter().map(|credential| CredentialChange::Set(*credential, password)).collect();
-    let result = admin.alter_user(user, &changes).await;
-    // Users who change their own password and lose the response cannot authenticate to retry.
-    if result
-        .as_ref()
-        .is_err_and(|error| error.is_retriable() || matches!(error, ClientError::Login { .. }))
-    {
-        reporter.warn(&format!(
-            "no response from the broker: the password of '{user}' may have been set for {}",
-            mechanisms_of(batch)
-        ));
+) -> Vec<Result<(), ClientError>> {
+    let mut users = Vec::with_capacity(batch.len());
+    for new in batch {
+        let set = |credential: &ScramCredential| CredentialChange::Set(*credential, new.password);
+        users.push((new.user, Vec::from_iter(new.credentials.iter().map(set))));
     }
-    result
+    let results = each_result(admin.alter_users(&users).await, users.len());
+    for (NewPassword { user, credentials, .. }, result) in batch.iter().zip(&results) {
+        // Users who change their own password and lose the response cannot authenticate to retry.
+        if result
+            .as_ref()
+            .is_err_and(|error| error.is_retriable() || matches!(error, ClientError::Login { .. }))
+        {
+            reporter.warn(&format!(
+                "no response from the broker: the password of '{user}' may have been set for {}",
+                mechanisms_of(credentials)
+            ));
+        }
+    }
+    results
+}
+
+fn has(credentials: &[ScramCredential], mechanism: Mechanism) -> bool {
+    credentials.iter().any(|credential| credential.mechanism == mechanism)
 }
 
 fn mechanisms_of(credentials: &[ScramCredential]) -> String {

@@ -1,5 +1,5 @@
-//! Compares quotas and group configs with their declarations. Both are keys with values, which one
-//! request changes together for one owner.
+//! Compares quotas and group configs with their declarations. Both are keys with values, which
+//! change together for one owner.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,11 +9,11 @@ use super::connection::Connection;
 use super::error::{ApplyError, failure};
 use super::plan::{Change, Failures, Plan, Stage};
 use super::selection::Selection;
-use crate::client::concurrently;
 use crate::client::{AlterConfig, AlterOp, ClientError, ConfigResource, ConfigSource, QuotaOwner};
 use crate::config::{self, Scope};
 use crate::resources::configs::GroupConfigs;
 use crate::resources::entries::QuotaEntry;
+use crate::tools::admin::item_results::each_result;
 use crate::tools::admin::quotas::{check_names, describe_entity};
 
 type Values<V> = BTreeMap<String, V>;
@@ -59,9 +59,8 @@ pub fn plan_quotas(
         compare(declared, &existing, is_pruned, describe_entity, |_, a, b| a == b);
     plan.add(Stage::Quotas, changes, move |dry_run| {
         let admin = connection.client().admin();
-        let requests =
-            edits.iter().map(|(owner, limits)| admin.alter_quotas(owner, limits, dry_run));
-        failures(&edits, connection.block_on(concurrently(requests)), describe_entity)
+        let response = connection.block_on(admin.alter_many_quotas(&edits, dry_run));
+        failures(&edits, each_result(response, edits.len()), describe_entity)
     });
     Ok(())
 }
@@ -84,16 +83,16 @@ pub fn plan_group_configs(
     let (changes, edits) = compare(declared, &existing, is_pruned, String::clone, is_equal);
     plan.add(Stage::GroupConfigs, changes, move |dry_run| {
         let admin = connection.client().admin();
-        let requests = edits.iter().map(async |(group, configs)| {
-            let change = |(name, value): &(String, Option<String>)| AlterConfig {
-                name: name.clone(),
-                op: value.clone().map_or(AlterOp::Delete, AlterOp::Set),
-            };
-            admin
-                .alter_group_configs(group, &Vec::from_iter(configs.iter().map(change)), dry_run)
-                .await
-        });
-        failures(&edits, connection.block_on(concurrently(requests)), |_| {
+        let change = |(name, value): &(String, Option<String>)| AlterConfig {
+            name: name.clone(),
+            op: value.clone().map_or(AlterOp::Delete, AlterOp::Set),
+        };
+        let groups = edits
+            .iter()
+            .map(|(group, configs)| (group.clone(), Vec::from_iter(configs.iter().map(change))));
+        let response =
+            connection.block_on(admin.alter_many_group_configs(groups.collect(), dry_run));
+        failures(&edits, each_result(response, edits.len()), |_| {
             "cannot change group configs".to_owned()
         })
     });
@@ -146,7 +145,7 @@ fn compare<O: Ord + Clone, V: Clone + ToString>(
     (changes, all_edits)
 }
 
-/// Gives the error of each owner's request to all of its changes.
+/// Gives the error of each owner to all of its changes.
 fn failures<O, V>(
     edits: &[(O, Edits<V>)],
     results: Vec<Result<(), ClientError>>,

@@ -11,7 +11,7 @@ use crate::client::try_concurrently;
 use crate::client::{Admin, ClientError, Mechanism, Password, ScramCredential};
 use crate::records::text::list_of;
 use crate::resources::entries::User;
-use crate::tools::admin::users::{self, new_credentials};
+use crate::tools::admin::users::{self, NewPassword, new_credentials};
 
 type Existing = BTreeMap<String, Vec<ScramCredential>>;
 
@@ -62,17 +62,20 @@ pub fn plan<'a>(
         let change = Change::new(name, "delete", Some(describe(&existing[name])), None);
         unless_own(connection, change, "declare the user in the file, or narrow --prune")
     };
-    let names = deleted.clone();
+    let listed = Vec::from_iter(deleted.iter().map(|name| (name.clone(), existing[name].clone())));
     plan.add(Stage::DeleteUsers, deleted.iter().map(deletion).collect(), move |dry_run| {
         if dry_run {
             return check_may_alter(connection);
         }
         let admin = connection.client().admin();
-        let delete = |(index, name): (usize, &String)| {
-            let error = connection.block_on(users::delete(&admin, name, None, false)).err()?;
-            Some((index, failure(format!("cannot delete user '{name}'"), error)))
-        };
-        names.iter().enumerate().filter_map(delete).collect()
+        let results = connection.block_on(users::delete_many(&admin, &listed, &Mechanism::ALL));
+        let mut failures = Failures::new();
+        for (index, ((name, _), result)) in listed.iter().zip(results).enumerate() {
+            if let Err(error) = result {
+                failures.insert(index, failure(format!("cannot delete user '{name}'"), error));
+            }
+        }
+        failures
     });
     Ok(deleted)
 }
@@ -143,19 +146,20 @@ fn plan_passwords<'a>(
                 .map(|failure| (first, failure))
                 .collect();
         }
-        let mut failures = Failures::new();
+        let mut indexes = Vec::new();
+        let mut passwords = Vec::new();
         for (index, update) in updates.iter().enumerate() {
-            let Some((name, credentials, password)) = update else { continue };
-            let set = users::set_password(
-                &admin,
-                name,
-                credentials,
-                password.reveal(),
-                connection.reporter(),
-            );
-            if let Err(error) = connection.block_on(set) {
-                failures
-                    .insert(index, failure(format!("cannot set the password of '{name}'"), error));
+            let Some((user, credentials, password)) = update else { continue };
+            indexes.push(index);
+            passwords.push(NewPassword { user, credentials, password: password.reveal() });
+        }
+        let results =
+            connection.block_on(users::set_passwords(&admin, &passwords, connection.reporter()));
+        let mut failures = Failures::new();
+        for ((index, new), result) in indexes.into_iter().zip(&passwords).zip(results) {
+            if let Err(error) = result {
+                let context = format!("cannot set the password of '{}'", new.user);
+                failures.insert(index, failure(context, error));
             }
         }
         failures
