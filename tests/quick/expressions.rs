@@ -78,11 +78,11 @@ fn klog(code: &str, values: &[Value], progress: Progress) -> Result<Value, Pipel
     let map = Some(Map::parse(code).unwrap());
     let pipeline = Pipeline { map, decodings: Decodings::raw(), ..Pipeline::default() };
     let texts = Vec::from_iter(values.iter().map(Value::to_string));
-    let mut survey = Survey::new(&pipeline);
+    let mut survey = Survey::new(&pipeline, "the sample");
     for text in &texts {
         survey.observe(&view(text));
     }
-    survey.judge("the sample", progress, &Silent).map_err(|error| error.kind)?;
+    survey.judge(progress, &Silent).map_err(|error| error.kind)?;
     let mut worker = pipeline.worker();
     let mut results = Vec::new();
     for text in &texts {
@@ -118,7 +118,10 @@ fn only_a_typo_or_a_mask_departs_from_jq() {
             values.iter().filter(|value| value.pointer(&pointer).is_some()).count()
         };
         let is_mask = code.starts_with("del");
-        let is_typo = count_of(name) == 0 && group.iter().any(|other| count_of(other) > 0);
+        let is_assigned = code.starts_with(&format!("{path} = ")) || code.contains("//=");
+        let is_new_word = is_assigned && group.contains(&"stage");
+        let has_similar = group.iter().any(|other| count_of(other) > 0);
+        let is_typo = count_of(name) == 0 && has_similar && !is_new_word;
         typos_count += usize::from(is_typo);
 
         let expected = jq(&code, &values);
@@ -129,7 +132,7 @@ fn only_a_typo_or_a_mask_departs_from_jq() {
             match klog(&code, &values, progress) {
                 Ok(results) => assert!(!is_refused && results == expected, "{case}: {results}"),
                 Err(PipelineErrorKind::UnknownField { .. }) => assert!(is_refused, "{case}"),
-                Err(PipelineErrorKind::Unmasked) => {
+                Err(PipelineErrorKind::Unmasked { .. }) => {
                     assert!(is_mask && !is_refused && count_of(name) < values.len(), "{case}");
                 }
                 Err(other) => panic!("{case}: {other:?}"),

@@ -174,7 +174,7 @@ impl From<ScanError> for PageError {
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::Interrupted
             | PipelineErrorKind::KeyHasSchema
-            | PipelineErrorKind::Unmasked
+            | PipelineErrorKind::Unmasked { .. }
             | PipelineErrorKind::Unmappable => {
                 "to use the stored bytes, select Raw as the format of that part"
             }

@@ -23,7 +23,7 @@ fn a_record_that_a_mask_would_miss_is_a_bad_record() {
     for (case, record) in [
         r#"k={"Email":"SECRET"}"#,
         r#"k={"contact":{"email":"SECRET"}}"#,
-        r#"user:SECRET={"email":"SECRET"}"#,
+        r#"k={"email":"SECRET","url":"/?to=%53ECRET"}"#,
     ]
     .into_iter()
     .enumerate()
@@ -41,6 +41,44 @@ fn a_record_that_a_mask_would_miss_is_a_bad_record() {
         assert_eq!(run_words(&node, &format!("topic describe c{case}"), "").code, 1);
         ok_words(&node, &format!("topic copy t{case} c{case} --on-error skip {mask}"), "");
         assert_eq!(ok_words(&node, &format!("consume c{case} -e"), "").lines().count(), 2);
+    }
+}
+
+#[test]
+fn a_key_that_a_mask_would_miss_cannot_be_skipped() {
+    let node = Node::start();
+    ok_words(&node, "topic create t dlt -p 1", "");
+    // Compaction has left only the tombstone of the first key.
+    let input = "SECRET@a=\nuser:SECRET@b={\"email\":\"SECRET@b\"}\nuser:SECRET@b=\n";
+    ok_words(&node, "produce t -K = -Z", input);
+    for (case, mask) in [r#".value.email|=hmac("k")"#, "del(.value.email)"].iter().enumerate() {
+        for flags in ["", "--on-error skip", "--dead-letter dlt"] {
+            let words = format!("topic copy t c --map {mask} {flags}");
+            let output = run_words(&node, words.trim_end(), "").assert_failure(1, &["in the key"]);
+            assert!(!format!("{output:?}").contains("SECRET"), "{words}: {output:?}");
+            assert_eq!(run_words(&node, "topic describe c", "").code, 1);
+        }
+        let consume = format!("consume t -e -o 1 -J --on-error skip --map {mask}");
+        assert_eq!(run_words(&node, &consume, "").assert_failure(1, &["in the key"]).stdout, "");
+
+        ok_words(&node, &format!(r#"topic copy t c{case} --map .key|=hmac("k")|{mask}"#), "");
+        let copied = ok_words(&node, &format!("consume c{case} -e -J"), "");
+        assert!(copied.lines().count() == 3 && !copied.contains("SECRET"), "{copied}");
+    }
+    ok_words(&node, "produce orders -K =", "order-1={\"id\":\"order-1\"}\n");
+    assert_eq!(ok_words(&node, "consume orders -e -K = --map del(.value.id)", ""), "order-1={}\n");
+}
+
+#[test]
+fn each_topic_must_have_a_name() {
+    let node = Node::start();
+    ok_words(&node, "produce a", "{\"email\":\"a\",\"user_id\":1}\n");
+    ok_words(&node, "produce b", "{\"address\":\"SECRET\",\"userId\":1}\n");
+    ok_words(&node, "produce c", "{}\n{\"email\":\"a\"}\n");
+    for flags in ["--map del(.value.email)", "--where .value.user_id"] {
+        let refused = run_words(&node, &format!("consume a b -e {flags}"), "");
+        assert_eq!(refused.assert_failure(1, &["is not in any record of b"]).stdout, "");
+        ok_words(&node, &format!("consume a c -e {flags}"), "");
     }
 }
 

@@ -121,14 +121,10 @@ fn a_mask_with_progress_runs_without_its_field() {
         subject.run("klog topic trim $T -o 1 --yes", "").assert_success();
         subject.add(r#"{"id":1}"#);
         assert!(subject.run(script, code).assert_success().stdout.contains(r#"{"id":1}"#));
-        subject.add(r#"{"email":"SECRET"}"#);
-        // Only a copy knows that its earlier runs had this mask, and so that `email` is another field.
-        let output = subject.run(script, code);
-        if script.contains("topic copy") {
-            output.assert_success();
-        } else {
-            output.assert_failure(1, &["would not mask"]);
-        }
+        subject.add(r#"{"billing_email_address":"a"}"#);
+        subject.run(script, code).assert_success();
+        subject.add(r#"{"emailAddress":"SECRET"}"#);
+        subject.run(script, code).assert_failure(1, &["would not mask"]);
     });
 }
 

@@ -173,7 +173,7 @@ pub fn check_names(
     if survey.is_settled() {
         return Ok(());
     }
-    Ok(survey.judge(&survey::records_of(topics), progress(), &session.out)?)
+    Ok(survey.judge(progress(), &session.out)?)
 }
 
 /// Applies `--partitioner`, and returns the only partition of the topic that needs to be read.

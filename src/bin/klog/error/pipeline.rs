@@ -56,7 +56,13 @@ impl From<PipelineError> for Failure {
                     .to_owned(),
             ),
             PipelineErrorKind::UnknownField { hint } => (Code::UnknownField, hint),
-            PipelineErrorKind::Unmasked => (
+            PipelineErrorKind::Unmasked { is_in_key: true } => (
+                Code::NotMasked,
+                "mask the key too, as in '.key |= hmac(env.SALT)'; skipping the record would still \
+                 pass on the tombstone of its key"
+                    .to_owned(),
+            ),
+            PipelineErrorKind::Unmasked { is_in_key: false } => (
                 Code::NotMasked,
                 "list the fields to keep, as in '.value |= {id, total}', or leave such records out \
                  with --on-error skip"

@@ -46,7 +46,7 @@ pub mod scan {
 }
 
 pub mod survey {
-    pub use crate::tools::read::survey::{group_progress, records_of, sample, share_progress};
+    pub use crate::tools::read::survey::{group_progress, sample, share_progress};
 }
 
 pub mod time_range {

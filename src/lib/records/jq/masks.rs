@@ -4,17 +4,18 @@
 //! message quotes it.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use memchr::memmem;
+use percent_encoding::percent_decode;
 
 use super::input::JqInput;
-use super::names::likeness::{as_member, is_plain};
-use super::names::{Miss, NameCheck, visit_at};
+use super::names::likeness::{Likeness, as_member, is_namesake, is_plain};
+use super::names::{Finding, Miss, Name};
 use super::operators::equals;
 use super::text::Text;
-use super::usage::{Action, Mention, Step, Usage};
+use super::usage::Step;
 use super::value::Value;
 use super::value::exception::{Exception, Flow};
 use super::write;
@@ -25,171 +26,202 @@ const SECRET_BYTES_MIN: usize = 3;
 const EMBEDDED_BYTES_MIN: usize = 6;
 const PSEUDONYM_BYTES: usize = 64;
 
-/// What an expression hides.
-pub(super) struct Mask {
-    names: NameCheck,
-    /// The masked names in the value, also those with a `?`.
-    fields: Vec<Mention>,
-}
-
 /// What a mask may miss in one record.
-pub(super) struct Exposure<'a> {
-    mask: &'a Mask,
+pub(super) struct Exposure<'a, 'r> {
+    input: &'a JqInput<'r>,
     record: Value<'a>,
-    missed: Vec<(Option<Miss<'a>>, String)>,
-    /// The masked names that have the same value in several places, with the count of each value.
-    repeated: Vec<(&'a str, HashMap<String, usize>)>,
-    /// Whether the value is text that seems to have a masked field.
-    is_unparsed: bool,
+    /// What the record has of each masked name.
+    findings: Vec<(&'a Name, Finding<'a>)>,
 }
 
-impl Mask {
-    pub fn of(usage: &Usage, names: &NameCheck) -> Mask {
-        let is_in_value = |it: &&Mention| {
-            let may_be_value = it.parent[0].is_name("value") || it.parent[0] == Step::Descend;
-            it.action == Action::Masked && may_be_value && !it.parent.contains(&Step::FromJson)
-        };
-        let fields = usage.mentions.iter().filter(is_in_value).cloned().collect();
-        Mask { names: names.clone(), fields }
+impl<'a, 'r> Exposure<'a, 'r> {
+    pub fn of(masked: &'a [Arc<Name>], input: &'a JqInput<'r>) -> Exposure<'a, 'r> {
+        let findings = masked.iter().map(|name| (&**name, name.examine(input))).collect();
+        Exposure { input, record: input.unguarded(), findings }
     }
 
-    pub fn examine<'a>(&'a self, input: &'a JqInput<'_>) -> Exposure<'a> {
-        let record = input.unguarded();
-        let value = if self.fields.is_empty() { None } else { record.member("value") };
-        let value = value.unwrap_or_default();
-        let text = input.record().value.unwrap_or_default();
-        let mut repeated = Vec::new();
-        for Mention { parent, name, .. } in &self.fields {
-            // The search is cheaper than the walk.
-            if memmem::find_iter(text, name).nth(1).is_none() {
-                continue;
-            }
-            let counts = count_values(&value, name);
-            let mut masked = HashMap::new();
-            visit_at(&record, parent, &mut Vec::new(), &mut |object, _| {
-                if let Some(own) = object.member(name).and_then(|own| telling_text(&own))
-                    && let Some(count @ 2..) = counts.get(&own).copied()
-                {
-                    masked.insert(own, count);
-                }
-            });
-            if !masked.is_empty() {
-                repeated.push((name.as_str(), masked));
-            }
-        }
-        let missed = self.names.missed_by_masks(input);
-        Exposure { mask: self, record, missed, repeated, is_unparsed: self.hides_field(&value) }
-    }
-
-    /// Returns whether a value is text with `name:`, `name=` or `"name"` for a masked name.
-    fn hides_field(&self, value: &Value<'_>) -> bool {
-        let Some(text) = value.as_str().map(str::to_lowercase) else { return false };
-        self.fields.iter().any(|field| {
-            text.match_indices(&field.name.to_lowercase()).any(|(at, name)| {
-                !text[..at].ends_with(char::is_alphanumeric)
-                    && text[at + name.len()..].starts_with([':', '=', '"', '\'', '\\', '>'])
-            })
-        })
-    }
-}
-
-impl<'a> Exposure<'a> {
     /// `hashed` has the strings that have gone through `hmac`.
     pub fn check(&self, result: &Value<'a>, hashed: &[Text<'a>], is_record: bool) -> Flow<'a> {
-        let refuse = |message: &str| Err(Exception::Unmasked(message.into()));
-        for (miss, message) in &self.missed {
-            if miss.as_ref().is_none_or(|miss| remains(miss, result)) {
-                return refuse(message);
-            }
-        }
-        if self.is_unparsed && result.any_part(None, &mut |_, part| self.mask.hides_field(part)) {
-            return refuse("the value is not valid JSON, so its fields would stay as they are");
-        }
-        let is_record = is_record || result.is_record();
-        for (name, before) in &self.repeated {
-            let value = if is_record { result.member("value") } else { Some(result.clone()) };
-            let after = count_values(&value.unwrap_or_default(), name);
-            // If all of them remain, a condition has spared this record.
-            if after.iter().any(|(text, count)| before.get(text).is_some_and(|all| count < all)) {
-                return refuse(&format!(
-                    "another field {} has the same value; mask or delete that too",
-                    as_member(name)
-                ));
-            }
-        }
-        if hashed.is_empty() {
+        if self.findings.is_empty() && hashed.is_empty() {
             return Ok(());
         }
-        match self.find_copy(result, hashed, is_record) {
-            Some(place) => refuse(&format!(
-                "a value that went through hmac is also in {place}; mask or delete that too"
-            )),
-            None => Ok(()),
+        let is_record = is_record || result.is_record();
+        // The key comes first, because a record that fails for another reason may be skipped.
+        let in_key = [hashed, &self.addresses_in_key(result)].concat();
+        for member in ["key", "key_b64"] {
+            let key = result.member(member).unwrap_or_default();
+            if self.find_copy(member, &key, &in_key, is_record).is_some() {
+                return Err(Exception::UnmaskedKey);
+            }
         }
+
+        let mut findings = self.findings.iter();
+        let mut leak = findings.find_map(|(name, finding)| {
+            let stand_in = self.find_stand_in(name, finding, result);
+            stand_in.or_else(|| self.find_namesake(name, finding, result, is_record))
+        });
+        result.visit_children(&mut |member, part| {
+            let member = member.as_deref().unwrap_or_default();
+            if leak.is_none()
+                && (!is_record || matches!(member, "value" | "headers"))
+                && let Some(place) = self.find_copy(member, &part, hashed, is_record)
+            {
+                leak = Some(format!(
+                    "a value that went through hmac is also in {place}; mask or delete that too"
+                ));
+            }
+        });
+        leak.map_or(Ok(()), |message| Err(Exception::Unmasked(message.into())))
     }
 
-    /// Returns where the result has one of the strings, apart from the field that it came from.
-    fn find_copy(
-        &self,
-        result: &Value<'a>,
-        hashed: &[Text<'a>],
-        is_record: bool,
-    ) -> Option<String> {
-        let mut found = None;
-        let mut search = |member: &str, whole: &Value<'a>| {
-            let is_label = matches!(member, "key" | "key_b64" | "headers");
-            whole.any_part(Some(member), &mut |name, part| {
-                let name = name.unwrap_or_default();
-                let is_named_by = |secret: &Text<'a>| reveals(name.as_bytes(), secret, false);
-                if !is_plain(name) && hashed.iter().any(is_named_by) {
-                    found = Some("the name of a field".to_owned());
-                    return true;
-                }
-                let (text, is_number) = match part {
-                    Value::String(text) => (text.clone(), false),
-                    Value::Number(number) => (number.as_written().to_string().into(), !is_label),
-                    _ => return false,
-                };
-                let text: &Text<'a> = &text;
-                let decoded =
-                    name.ends_with("_b64").then(|| STANDARD.decode(&**text).ok()).flatten();
-                let bytes = decoded.as_deref().unwrap_or(text.as_bytes());
-                let is_copy = |secret: &Text<'a>| {
-                    reveals(bytes, secret, member.starts_with("key"))
-                        && !(secret.is(text) && (!is_record || self.had(name, text)))
-                        && (!is_number || self.has_number_twice(text))
-                };
-                let is_found = (member, name) != ("headers", "name") && hashed.iter().any(is_copy);
-                if is_found {
-                    found = Some(match member {
-                        "key" | "key_b64" => "the key".to_owned(),
-                        "headers" => "a header".to_owned(),
-                        _ if is_plain(name) => format!("the field {}", as_member(name)),
-                        _ => "another field".to_owned(),
-                    });
-                }
-                is_found
-            });
+    /// Returns the email addresses that the result has lost, but that the record's key has. Any other
+    /// deleted value may be an id, which is meant to stay as the key.
+    fn addresses_in_key(&self, result: &Value<'a>) -> Vec<Text<'a>> {
+        let key = self.input.record().key.unwrap_or_default();
+        let is_kept = |name: &Name, address: &str| {
+            count_values(result, &name.mention.name).contains_key(address)
         };
-        if is_record {
-            for member in ["value", "key", "key_b64", "headers"] {
-                if let Some(part) = result.member(member) {
-                    search(member, &part);
+        let mut addresses = Vec::new();
+        for (name, finding) in &self.findings {
+            for text in finding.values.iter().filter_map(Value::as_str) {
+                if text.contains('@') && reveals(key, text, true) && !is_kept(name, text) {
+                    addresses.push(text.to_owned().into());
                 }
             }
-        } else {
-            result.visit_children(&mut |name, part| search(name.as_deref().unwrap_or(""), &part));
         }
+        addresses
+    }
+
+    /// Says what the result has instead of a masked name that the record lacks.
+    fn find_stand_in(
+        &self,
+        name: &Name,
+        finding: &Finding<'a>,
+        result: &Value<'a>,
+    ) -> Option<String> {
+        let is_in_text = name.mention.parent.contains(&Step::FromJson);
+        let stays = |miss: &&Miss<'a>| {
+            let member = if name.is_header() { "name" } else { miss.name() };
+            let is_miss = &mut |own: Option<&str>, part: &Value<'a>| {
+                own == Some(member) && equals(part, &miss.value)
+            };
+            !miss.is_beside_name
+                && !miss.value.is_null()
+                && !name.mention.is_optional
+                && !name.differs_from(miss, self.input)
+                && (is_in_text || result.any_part(None, is_miss))
+        };
+        if let Some(miss) = finding.misses.iter().find(stays) {
+            return Some(format!(
+                "the {} is absent or null, but {} is there and would stay; edit that too, or write \
+                 {} to keep it",
+                name.subject(),
+                miss.describe(),
+                name.optional_form()
+            ));
+        }
+        if finding.is_overdue {
+            return Some(format!(
+                "the {} is not in any record so far; correct the name, or write {} if it may be \
+                 absent",
+                name.subject(),
+                name.optional_form()
+            ));
+        }
+        let is_unparsed = |part: &Value<'a>| is_field_in_text(&name.mention.name, part);
+        let stays_unparsed = name.is_in_value()
+            && is_unparsed(&self.value())
+            && result.any_part(None, &mut |_, part| is_unparsed(part));
+        let message = "the value is not valid JSON, so its fields would stay as they are";
+        stays_unparsed.then(|| message.to_owned())
+    }
+
+    /// Says which field of the same name keeps a value that the mask has hidden, or its earlier one.
+    fn find_namesake(
+        &self,
+        name: &Name,
+        finding: &Finding<'a>,
+        result: &Value<'a>,
+        is_record: bool,
+    ) -> Option<String> {
+        if !name.is_in_value() || finding.values.len() + finding.misses.len() < 2 {
+            return None;
+        }
+        let name = name.mention.name.as_str();
+        let value = if is_record { result.member("value")? } else { result.clone() };
+        let [before, after] = [self.value(), value].map(|value| count_values(&value, name));
+        let stays = |text: &String| text.len() >= SECRET_BYTES_MIN && after.contains_key(text);
+        // If all copies of a value remain, a condition has spared it.
+        let own = finding.values.iter().filter_map(text_of);
+        let hidden = Vec::from_iter(own.filter(|text| after.get(text) < before.get(text)));
+        if hidden.iter().any(stays) {
+            let name = as_member(name);
+            return Some(format!(
+                "another field {name} has the same value; mask or delete that too"
+            ));
+        }
+        let mut earlier = finding.misses.iter().filter(|miss| miss.likeness == Likeness::Earlier);
+        let miss = earlier.find(|miss| text_of(&miss.value).is_some_and(|text| stays(&text)))?;
+        let path = miss.describe();
+        (!hidden.is_empty())
+            .then(|| format!("{path} has its earlier value; mask or delete that too"))
+    }
+
+    /// Returns where a member of the result has a secret, apart from the field that it came from.
+    fn find_copy(
+        &self,
+        member: &str,
+        whole: &Value<'a>,
+        secrets: &[Text<'a>],
+        is_record: bool,
+    ) -> Option<String> {
+        if secrets.is_empty() {
+            return None;
+        }
+        let is_key = matches!(member, "key" | "key_b64");
+        let mut found = None;
+        whole.any_part(Some(member), &mut |name, part| {
+            let name = name.unwrap_or_default();
+            let is_named_by = |secret: &Text<'a>| reveals(name.as_bytes(), secret, false);
+            if !is_plain(name) && secrets.iter().any(is_named_by) {
+                found = Some("the name of a field".to_owned());
+                return true;
+            }
+            let (text, is_number) = match part {
+                Value::String(text) => (text.clone(), false),
+                Value::Number(number) => (number.as_written().to_string().into(), true),
+                _ => return false,
+            };
+            let text: &Text<'a> = &text;
+            let decoded = name.ends_with("_b64").then(|| STANDARD.decode(&**text).ok()).flatten();
+            let bytes = decoded.as_deref().unwrap_or(text.as_bytes());
+            let is_copy = |secret: &Text<'a>| {
+                reveals(bytes, secret, is_key)
+                    && !(secret.is(text) && (!is_record || self.had(name, text)))
+                    && (!is_number || is_key || member == "headers" || self.has_number_twice(text))
+            };
+            if (member, name) != ("headers", "name") && secrets.iter().any(is_copy) {
+                found = Some(match member {
+                    "headers" => "a header".to_owned(),
+                    _ if is_plain(name) => format!("the field {}", as_member(name)),
+                    _ => "another field".to_owned(),
+                });
+            }
+            found.is_some()
+        });
         found
+    }
+
+    fn value(&self) -> Value<'a> {
+        self.record.member("value").unwrap_or_default()
     }
 
     /// Returns whether the record's value has a number in two places, of which one is then a copy.
     /// Short numbers are too often equal by chance.
     fn has_number_twice(&self, digits: &str) -> bool {
-        let value = self.record.member("value").unwrap_or_default();
         let mut count = 0;
         digits.len() >= EMBEDDED_BYTES_MIN
-            && value.any_part(None, &mut |_, part| {
+            && self.value().any_part(None, &mut |_, part| {
                 count += usize::from(match part {
                     Value::Number(number) => *number.as_written() == *digits,
                     _ => part.as_str() == Some(digits),
@@ -220,60 +252,95 @@ pub(super) fn note_secrets<'a>(input: &Value<'a>, hashed: &mut Vec<Text<'a>>) {
     }
 }
 
-fn remains<'a>(miss: &Miss<'a>, result: &Value<'a>) -> bool {
-    let member = if miss.is_header { "name" } else { miss.name() };
-    miss.is_in_text
-        || result
-            .any_part(None, &mut |name, part| name == Some(member) && equals(part, &miss.value))
+/// Returns whether a value is text with `name:`, `name=` or `"name"`.
+fn is_field_in_text(name: &str, value: &Value<'_>) -> bool {
+    let Some(text) = value.as_str().map(str::to_lowercase) else { return false };
+    text.match_indices(&name.to_lowercase()).any(|(at, name)| {
+        !text[..at].ends_with(char::is_alphanumeric)
+            && text[at + name.len()..].starts_with([':', '=', '"', '\'', '\\', '>'])
+    })
 }
 
-/// Returns how often the members called `name` have each value, at any depth.
+/// Returns how often the namesakes of `name` have each value, at any depth.
 fn count_values(value: &Value<'_>, name: &str) -> HashMap<String, usize> {
     let mut counts = HashMap::new();
     value.any_part(None, &mut |_, part| {
-        if let Some(text) = part.member(name).and_then(|member| telling_text(&member)) {
-            *counts.entry(text).or_default() += 1;
-        }
+        part.visit_children(&mut |own, member| {
+            if own.is_some_and(|own| is_namesake(name, &own))
+                && let Some(text) = text_of(&member)
+            {
+                *counts.entry(text).or_default() += 1;
+            }
+        });
         false
     });
     counts
 }
 
-/// Returns the text of a value, unless two fields are too often equal to it by chance.
-fn telling_text(value: &Value<'_>) -> Option<String> {
-    let text = match value {
-        Value::Null | Value::Bool(_) => return None,
-        Value::String(text) => text.to_string(),
-        Value::Number(_) | Value::Array(_) | Value::Object(_) => write::to_json(value).ok()?,
-    };
-    Some(text).filter(|text| text.len() >= SECRET_BYTES_MIN)
+/// Returns the text of a value, unless it is null or a boolean.
+fn text_of(value: &Value<'_>) -> Option<String> {
+    match value {
+        Value::Null | Value::Bool(_) => None,
+        Value::String(text) => Some(text.to_string()),
+        Value::Number(_) | Value::Array(_) | Value::Object(_) => write::to_json(value).ok(),
+    }
 }
 
+/// Returns whether a field has the secret in any letter case, also with the escapes of a URL or of
+/// JSON.
 fn reveals(field: &[u8], secret: &str, is_key: bool) -> bool {
-    if secret.is_ascii() {
-        return reveals_ascii(field, secret, is_key);
-    }
-    let field = String::from_utf8_lossy(field).to_lowercase();
-    reveals_ascii(field.as_bytes(), &secret.to_lowercase(), is_key)
+    let is_in = |field: &[u8], secret: &str| {
+        if secret.is_ascii() {
+            return reveals_ascii(field, secret, is_key);
+        }
+        let field = String::from_utf8_lossy(field).to_lowercase();
+        reveals_ascii(field.as_bytes(), &secret.to_lowercase(), is_key)
+    };
+    let has_escapes = memchr::memchr3(b'%', b'+', b'\\', field).is_some();
+    is_in(field, secret)
+        || (has_escapes && is_in(unescaped(field).as_bytes(), &secret.replace('+', " ")))
 }
 
 /// Like [`reveals`], but ignores only the case of ASCII letters.
 fn reveals_ascii(field: &[u8], secret: &str, is_key: bool) -> bool {
     let secret = secret.trim_ascii().as_bytes();
-    if field.trim_ascii().eq_ignore_ascii_case(secret) {
+    let is_secret = |part: &[u8]| part.trim_ascii().eq_ignore_ascii_case(secret);
+    if is_secret(field) {
         return secret.len() >= if is_key { 1 } else { SECRET_BYTES_MIN };
     }
-    // A pseudonym, or a longer number, has the digits of another by chance.
+    if secret.len() < EMBEDDED_BYTES_MIN {
+        let mut values = field.split(|byte| matches!(byte, b'"' | b'=' | b'&'));
+        return secret.len() >= SECRET_BYTES_MIN && values.any(is_secret);
+    }
+    // A pseudonym or a longer number has the digits of another by chance, and a longer word the
+    // letters.
     let is_pseudonym = field.len() == PSEUDONYM_BYTES && field.iter().all(u8::is_ascii_hexdigit);
-    let splits_number = |at: usize| {
-        let pair = field.get(at.saturating_sub(1)..=at);
-        matches!(pair, Some([b'0'..=b'9', b'0'..=b'9']))
+    let splits = |at: usize| match field.get(at.saturating_sub(1)..=at) {
+        Some([b'0'..=b'9', b'0'..=b'9']) => true,
+        Some([b'a'..=b'z' | b'A'..=b'Z', b'a'..=b'z'] | [b'A'..=b'Z', b'A'..=b'Z']) => {
+            secret.iter().all(|byte| byte.is_ascii_alphabetic() || !byte.is_ascii())
+        }
+        _ => false,
     };
-    secret.len() >= EMBEDDED_BYTES_MIN
-        && !is_pseudonym
+    !is_pseudonym
         && field.windows(secret.len()).enumerate().any(|(at, part)| {
-            part.eq_ignore_ascii_case(secret)
-                && !splits_number(at)
-                && !splits_number(at + secret.len())
+            part.eq_ignore_ascii_case(secret) && !splits(at) && !splits(at + secret.len())
         })
+}
+
+/// Resolves the escapes of a URL and of JSON. A `+` or an escaped control character becomes a space.
+fn unescaped(field: &[u8]) -> String {
+    let decoded = percent_decode(field).decode_utf8_lossy().replace('+', " ");
+    let mut parts = decoded.split('\\');
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let digits = part.strip_prefix('u').and_then(|rest| rest.get(..4));
+        let code = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
+        match code.and_then(char::from_u32) {
+            Some(letter) => text += &format!("{letter}{}", &part[5..]),
+            None if part.starts_with(['n', 'r', 't']) => text += &format!(" {}", &part[1..]),
+            None => text += part,
+        }
+    }
+    text
 }

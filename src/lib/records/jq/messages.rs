@@ -31,6 +31,9 @@ impl<'a> Exception<'a> {
             Exception::Raised(_) => "the expression called error".to_owned(),
             Exception::Unreadable(member) => format!("the {member} is not UTF-8"),
             Exception::Unmasked(message) => return message.to_string(),
+            Exception::UnmaskedKey => {
+                return "a value that went through hmac or del is also in the key".to_owned();
+            }
             Exception::Break(_) | Exception::Stop => "break without a label".to_owned(),
         };
         excerpt(text.as_bytes())

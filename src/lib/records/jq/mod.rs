@@ -49,13 +49,14 @@ use self::expr::Program;
 pub use self::input::{Declares, JqInput};
 use self::interrupt::Steps;
 pub use self::interrupt::interrupt_long_evaluations;
-use self::masks::Mask;
+use self::masks::Exposure;
 use self::memory::Charge;
 use self::messages::Quoting;
-pub use self::names::{Doubt, NameCheck};
+use self::names::Name;
+pub use self::names::NameCheck;
 use self::prefilter::Prefilter;
 use self::stack::StackBase;
-use self::usage::{Action, Usage};
+use self::usage::Usage;
 use self::value::exception::{Emit, Exception, Flow};
 use self::value::{Guard, ITEMS_MAX, Object, Value};
 use self::write::Style;
@@ -81,7 +82,7 @@ struct Compiled {
     tombstone_program: Option<Program>,
     usage: Usage,
     names: NameCheck,
-    mask: Mask,
+    masked: Vec<Arc<Name>>,
     prefilter: Option<Prefilter>,
     /// An expression that names `key_b64` or `value_b64` handles binary data itself.
     guard: Guard,
@@ -124,7 +125,10 @@ pub enum JqErrorKind {
     /// An expression that must only select has an edited or projected record as its result.
     Reshaped,
     /// A result still has data that the expression is meant to hide.
-    Unmasked,
+    Unmasked {
+        /// Whether the data is in the key.
+        is_in_key: bool,
+    },
     /// An error that jq does not have, and that `try` therefore does not catch.
     Fatal,
     /// See [`interrupt_long_evaluations`]. The record is not at fault.
@@ -190,15 +194,15 @@ impl JqFilter {
             key: !usage.names_base64_of("key"),
             value: !usage.names_base64_of("value"),
         };
-        let names = NameCheck::of(&usage);
+        let names = Name::all(&usage);
         let compiled = Compiled {
             code: code.to_owned(),
             prefilter: Prefilter::of(&program.main),
             program,
             tombstone_program,
-            mask: Mask::of(&usage, &names),
+            names: NameCheck::of(&usage, &names),
+            masked: names.into_iter().filter(|name| name.is_mask()).collect(),
             usage,
-            names,
             guard,
         };
         Ok(JqFilter { compiled: Arc::new(compiled), guard })
@@ -206,11 +210,10 @@ impl JqFilter {
 
     /// Returns whether a result can be [`JqErrorKind::Unmasked`].
     pub fn is_mask(&self) -> bool {
-        let Compiled { code, usage, .. } = &*self.compiled;
-        usage.mentions.iter().any(|it| it.action == Action::Masked) || code.contains("hmac")
+        !self.compiled.masked.is_empty() || self.compiled.code.contains("hmac")
     }
 
-    /// Returns the check of the expression's names. The caller must show it the records.
+    /// Returns the check of the expression's names. The caller must show a clone the records.
     pub fn name_check(&self) -> &NameCheck {
         &self.compiled.names
     }
@@ -265,7 +268,7 @@ impl JqFilter {
     /// Returns the results for a record. No results means that the record is filtered out.
     pub fn run(&self, input: &JqInput<'_>) -> Result<Vec<JqResult>, JqError> {
         let evaluator = Evaluator::new(&self.compiled.program);
-        let exposure = self.compiled.mask.examine(input);
+        let exposure = Exposure::of(&self.compiled.masked, input);
         let mut results = Vec::new();
         let mut charge = Charge::default();
         let flow = evaluator.main(self.root(input), &mut |result| {
@@ -315,14 +318,14 @@ impl JqFilter {
     pub fn edit(&self, input: &JqInput<'_>) -> Result<Vec<EditedRecord>, JqError> {
         let record = input.record();
         let object = Object::Lazy(input, self.compiled.guard);
-        let Compiled { program, tombstone_program, mask, usage, .. } = &*self.compiled;
+        let Compiled { program, tombstone_program, masked, usage, .. } = &*self.compiled;
         let program = match tombstone_program {
             Some(tombstone_program) if record.value.is_none() => tombstone_program,
             Some(_) | None => program,
         };
         let edited_value = Some(record.value.unwrap_or_default());
         let evaluator = Evaluator { edited_value, ..Evaluator::new(program) };
-        let exposure = mask.examine(input);
+        let exposure = Exposure::of(masked, input);
         let mut records = Vec::new();
         let mut charge = Charge::default();
         let flow = evaluator.main(Value::Object(object.clone()), &mut |result| {
@@ -406,7 +409,8 @@ impl JqError {
         let kind = match exception {
             _ if evaluator.steps.is_interrupted() => JqErrorKind::Interrupted,
             Exception::Unreadable(member) => JqErrorKind::Unreadable(member),
-            Exception::Unmasked(_) => JqErrorKind::Unmasked,
+            Exception::Unmasked(_) => JqErrorKind::Unmasked { is_in_key: false },
+            Exception::UnmaskedKey => JqErrorKind::Unmasked { is_in_key: true },
             Exception::Fatal(_) => JqErrorKind::Fatal,
             _ => JqErrorKind::Failed,
         };

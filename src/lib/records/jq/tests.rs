@@ -1,5 +1,6 @@
 //! Checks results against those of jq 1.7.1, and the rules for binary data, edits and limits.
 
+use super::names::Doubt;
 use super::*;
 use crate::records::jsonl::{self, Embed};
 use crate::records::record::{BatchMetadata, HeaderView, LogOffsets, RecordView};
@@ -455,12 +456,11 @@ fn nothing_overflows_the_stack() {
 
 /// Returns the doubts that a sample of these values leaves.
 fn doubts(code: &str, values: &[&[u8]]) -> Vec<Doubt> {
-    let filter = filter(code);
-    let mut doubts = Vec::new();
+    let mut check = filter(code).name_check().clone();
     for value in values {
-        filter.name_check().observe(&JqInput::new(&record(Some(value)), Embed::Value), &mut doubts);
+        check.observe(&JqInput::new(&record(Some(value)), Embed::Value));
     }
-    doubts
+    check.doubts().cloned().collect()
 }
 
 #[test]
@@ -535,6 +535,21 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (mask, r#"{"email":"4915112345678","to":4915112345678}"#, "the field .to"),
         (mask, r#"{"email":"Jörg Ünal","to":"Hi JÖRG ÜNAL"}"#, "the field .to"),
         (mask, r#"{"user":{"E_Mail":"SECRET"}}"#, ".value.user.E_Mail is there"),
+        (
+            "del(.value.after.email)",
+            r#"{"before":{"email":"SECRET"},"after":{"email":""}}"#,
+            ".value.before.email has its earlier value",
+        ),
+        ("del(.value.email)", r#"{"email":"SECRET","Email":"SECRET"}"#, "same value"),
+        ("del(.value.email?)", r#"{"email":"SECRET","user.email":"SECRET"}"#, "same value"),
+        ("del(.value.user.email)", r#"{"user.email":"SECRET"}"#, r#"."user.email" is there"#),
+        (mask, r#"{"email":"SECRET@a","url":"/?to=SECRET%40a"}"#, "the field .url"),
+        (mask, r#"{"email":"SECRET a","url":"/?to=SECRET+a"}"#, "the field .url"),
+        (mask, r#"{"email":"SECRET@a","raw":"[\"SECRET\\u0040a\"]"}"#, "the field .raw"),
+        (mask, r#"{"email":"SECRET","raw":"[\"A\\nSECRET\"]"}"#, "the field .raw"),
+        (mask, r#"{"email":"Ann","raw":"{\"to\":\"Ann\"}"}"#, "the field .raw"),
+        (mask, r#"{"email":"Martin","login":"MartinSmith"}"#, "the field .login"),
+        (mask, r#"{"email":"SECRET@a","login":"xSECRET@ax"}"#, "the field .login"),
         (mask, r#"{"email":"web"}"#, "a header"),
         (mask, r#"{"email":"k"}"#, "the key"),
         (mask, r#"{"email":["k"]}"#, "the key"),
@@ -566,6 +581,16 @@ fn a_result_that_keeps_what_a_mask_hides_is_refused() {
         (mask, r#"{"email":"123456","at":"2026123456789"}"#),
         (".value.id |= tostring", r#"{"meta":{"id":1}}"#),
         ("del(.value.a.email)", r#"{"a":{"email":"one"},"b":{"email":"two"}}"#),
+        (mask, r#"{"email":"Martin","city":"Martinsburg","CITY":"MARTINSBURG"}"#),
+        ("del(.value.email)", r#"{"email":"one","Email":"two","host.email":"three"}"#),
+        (
+            "del(.value.before.email, .value.after.email)",
+            r#"{"before":{"email":"one"},"after":{"email":"two"}}"#,
+        ),
+        (
+            "del(.value.after.email) | del(.value.before)",
+            r#"{"before":{"email":"one"},"after":{"email":"two"}}"#,
+        ),
         ("del(.value.a.on)", r#"{"a":{"on":true},"b":{"on":true}}"#),
         ("del(.value[].email)", r#"{"a":{"email":"one"},"b":{"email":"one"}}"#),
         ("if .value.eu then del(.value.a.id) end", r#"{"a":{"id":"one"},"id":"one"}"#),
@@ -588,6 +613,28 @@ fn a_mask_learns_which_names_elsewhere_are_other_fields() {
         };
         assert_eq!(run(both), is_other_field);
         assert_eq!(run(r#"{"a":null,"b":{"name":"two"}}"#), is_other_field);
+    }
+}
+
+#[test]
+fn an_earlier_value_is_never_another_field() {
+    let mask = filter("del(.value.after.email)");
+    for after in [r#"{"email":"two"}"#, "null"] {
+        let value = format!(r#"{{"before":{{"email":"one"}},"after":{after}}}"#);
+        let input = JqInput::new(&record(Some(value.as_bytes())), Embed::Value);
+        assert_fails(mask.run(&input), ".value.before.email");
+    }
+}
+
+#[test]
+fn only_an_assignment_may_differ_from_a_field_in_one_letter() {
+    for (code, is_doubted) in [
+        (r#".value += {stage: "prod"}"#, false),
+        (r#".value.stage = "prod""#, false),
+        (r#".value.stage == "prod""#, true),
+        (r#".value.staet = "prod""#, true),
+    ] {
+        assert_eq!(doubts(code, &[br#"{"state":"up"}"#]).len(), usize::from(is_doubted), "{code}");
     }
 }
 

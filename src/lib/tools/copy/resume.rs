@@ -213,11 +213,7 @@ impl<'a> CopyPlan<'a> {
             let matching = self.matching(saved.checkpoints);
             self.check_filter(&matching)?;
             let own = matching.iter().filter(|(tp, _)| tp.topic == *from);
-            self.progress = match Progress::of(own.map(|(_, committed)| committed.offset)) {
-                // `check_filter` has compared the expressions.
-                Progress::Advanced => Progress::Pinned,
-                other => other,
-            };
+            self.progress = Progress::of(own.map(|(_, committed)| committed.offset));
             self.resumes = self.progress != Progress::None;
         }
         let (Some(other), false) = (other_target, self.resumes) else { return Ok(()) };

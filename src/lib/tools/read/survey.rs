@@ -25,22 +25,30 @@ const SEARCH_COUNT: usize = 100_000;
 /// The survey gives up after this time without a response. The run then reports the outage.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the records of a survey of topics are called.
-pub fn records_of(topics: &[TopicName]) -> String {
-    let names = Vec::from_iter(topics.iter().take(3).map(TopicName::as_str));
-    let others = if topics.len() > names.len() { " and others" } else { "" };
-    format!("any record of {}{others} that was checked", names.join(", "))
-}
-
-/// Shows records of the topics to the pipeline's expressions. It usually reads one.
+/// Shows records of each topic to the pipeline's expressions, usually one. What one topic has says
+/// nothing about another.
 pub async fn sample(client: &Client, topics: &[TopicName], pipeline: &Pipeline) -> Survey {
-    let mut survey = Survey::new(pipeline);
-    if survey.is_settled() {
-        return survey;
+    let unread = Survey::new(pipeline, "any record");
+    if unread.is_settled() {
+        return unread;
     }
     let logs = timeout(RESPONSE_TIMEOUT, logs_of(client, topics)).await.ok().flatten();
-    let Some(logs) = logs.filter(|logs| !logs.is_empty()) else { return survey };
+    let Some(mut logs) = logs.filter(|logs| !logs.is_empty()) else { return unread };
 
+    let mut source = Source::new(Consumer::new(client), &Silent);
+    let mut all = Survey::new(&Pipeline::default(), "");
+    for topic in topics {
+        let mut survey = Survey::new(pipeline, &format!("any record of {topic} that was checked"));
+        let own = Ranges::from_iter(logs.extract_if(.., |tp, _| tp.topic == *topic));
+        if !own.is_empty() {
+            sample_topic(&mut source, own, &mut survey).await;
+        }
+        all.append(survey);
+    }
+    all
+}
+
+async fn sample_topic(source: &mut Source<'_>, logs: Ranges, survey: &mut Survey) {
     let first: BTreeMap<_, _> =
         logs.iter().take(1).map(|(tp, log)| (tp.clone(), log.clone())).collect();
     let newest_count = (SAMPLE_COUNT / logs.len()).max(10) as i64;
@@ -49,13 +57,11 @@ pub async fn sample(client: &Client, topics: &[TopicName], pipeline: &Pipeline) 
         (tp.clone(), start.max(log.start)..log.end)
     });
     let newest: BTreeMap<_, _> = newest.collect();
-    let mut source = Source::new(Consumer::new(client), &Silent);
-    read(&mut source, first, SAMPLE_COUNT, &mut survey).await;
-    read(&mut source, newest, SEARCH_COUNT, &mut survey).await;
+    read(source, first, SAMPLE_COUNT, survey).await;
+    read(source, newest, SEARCH_COUNT, survey).await;
     if survey.has_doubts() {
-        read(&mut source, logs, SEARCH_COUNT, &mut survey).await;
+        read(source, logs, SEARCH_COUNT, survey).await;
     }
-    survey
 }
 
 /// Returns a consumer group's progress in the topics. Without an answer, it may have some.

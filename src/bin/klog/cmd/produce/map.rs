@@ -33,7 +33,7 @@ impl<'a> RecordMapper<'a> {
         out: Output,
     ) -> Option<RecordMapper<'a>> {
         let pipeline = Pipeline { value_schema: schema.cloned(), ..options.pipeline.clone()? };
-        let survey = Some(Survey::new(&pipeline));
+        let survey = Some(Survey::new(&pipeline, "the first records of the input"));
         let worker = pipeline.worker();
         let is_mask = pipeline.map.as_ref().is_some_and(Map::is_mask);
         Some(RecordMapper { options, worker, is_mask, survey, progress: Progress::None, out })
@@ -72,7 +72,7 @@ impl<'a> RecordMapper<'a> {
         let view = view_of(self.options, record, &headers);
         if let Some(mut survey) = self.survey.take() {
             survey.observe(&view);
-            survey.judge("the first records of the input", self.progress, &self.out)?;
+            survey.judge(self.progress, &self.out)?;
         }
         let edited = self.worker.map(&view)?;
         let with_topic =

@@ -7,8 +7,6 @@ const SUGGESTIONS_MAX: usize = 3;
 const TYPO_BYTES_MIN: usize = 5;
 /// A longer name is data.
 const NAME_BYTES_MAX: usize = 128;
-/// A shorter name, such as `id`, is a part of too many others.
-const PART_BYTES_MIN: usize = 4;
 
 /// How a field resembles the name that an expression uses, from the most. Only a mask looks at
 /// the last two.
@@ -16,12 +14,14 @@ const PART_BYTES_MIN: usize = 4;
 pub(in crate::records::jq) enum Likeness {
     /// Only case and separators differ.
     Spelling,
-    /// Two letters are swapped, or one is different, added or missing.
+    /// Two letters are swapped, or one is added or missing.
     Typo,
-    /// It has the same name, in any spelling, in another object.
+    /// One letter is another, as in `state` and `stage`.
+    Letter,
+    /// It is a [namesake](is_namesake) anywhere in the value.
     Elsewhere,
-    /// One name contains the other, as with `user_email` and `email`.
-    Part,
+    /// It is the same field in `before`, and the name is in `after`.
+    Earlier,
 }
 
 impl Likeness {
@@ -29,35 +29,43 @@ impl Likeness {
     #[inline]
     pub fn of(typed: &str, existing: &str) -> Option<Likeness> {
         // This runs for each member of each record, and few have almost the same letters.
-        let [own, other] = [typed, existing].map(letters);
-        let is_unlike = (own & !other).count_ones() > 1 && other & !own != 0;
-        if is_unlike || existing.len() > NAME_BYTES_MAX {
+        let is_unlike = (letters(typed) ^ letters(existing)).count_ones() > 2;
+        if is_unlike || typed == existing || existing.len() > NAME_BYTES_MAX {
             return None;
         }
-        let mut names = [typed, existing].map(simplified);
+        let mut names = [typed, existing].map(|name| String::from_iter(simplified(name)));
         names.sort_by_key(String::len);
         let [short, long] = &names;
         if short == long {
             return Some(Likeness::Spelling);
         }
         let digits = |name: &str| String::from_iter(name.chars().filter(char::is_ascii_digit));
-        let is_swap = || strsim::levenshtein(short, long) == 2;
-        if strsim::osa_distance(short, long) == 1
-            && (long.len() >= TYPO_BYTES_MIN || is_swap())
+        let is_near = strsim::osa_distance(short, long) == 1
             && digits(short) == digits(long)
-            && long.strip_suffix('s') != Some(short)
-        {
-            return Some(Likeness::Typo);
+            && long.strip_suffix('s') != Some(short);
+        match strsim::hamming(short, long) {
+            _ if !is_near => None,
+            Ok(2) => Some(Likeness::Typo),
+            _ if long.len() < TYPO_BYTES_MIN => None,
+            Ok(_) => Some(Likeness::Letter),
+            Err(_) => Some(Likeness::Typo),
         }
-        let is_part = short.len() >= PART_BYTES_MIN && long.contains(short) && is_plain(existing);
-        is_part.then_some(Likeness::Part)
     }
+}
+
+/// Returns whether `existing` is `typed` in any spelling, or a flattened path that ends in it.
+pub(in crate::records::jq) fn is_namesake(typed: &str, existing: &str) -> bool {
+    let is_typed = |name: &str| simplified(name).eq(simplified(typed));
+    let flattened = existing.rsplit_once('.');
+    is_typed(existing)
+        || flattened.is_some_and(|(path, last)| is_typed(last) && !path.contains('@'))
 }
 
 /// Lists the names that are most like `typed`.
 pub(super) fn nearest(typed: &str, mut names: Vec<String>) -> String {
     names.retain(|name| is_plain(name));
-    names.sort_by_cached_key(|name| strsim::osa_distance(&simplified(typed), &simplified(name)));
+    let simple = |name: &str| String::from_iter(simplified(name));
+    names.sort_by_cached_key(|name| strsim::osa_distance(&simple(typed), &simple(name)));
     names.truncate(SUGGESTIONS_MAX);
     names.join(", ")
 }
@@ -85,6 +93,6 @@ fn letters(name: &str) -> u32 {
     name.bytes().fold(0, |bits, byte| bits | bit(byte))
 }
 
-fn simplified(name: &str) -> String {
-    name.chars().filter(|it| !matches!(it, '_' | '-' | ' ')).flat_map(char::to_lowercase).collect()
+fn simplified(name: &str) -> impl Iterator<Item = char> {
+    name.chars().filter(|it| !matches!(it, '_' | '-' | ' ')).flat_map(char::to_lowercase)
 }

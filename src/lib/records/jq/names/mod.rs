@@ -12,55 +12,51 @@
 pub(super) mod likeness;
 mod search;
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use self::likeness::{Likeness, as_member, nearest};
-use self::search::Finding;
-pub(super) use self::search::{Miss, visit_at};
+use self::search::visit_at;
+pub(super) use self::search::{Finding, Miss};
 use super::expect::Expectation;
 use super::input::JqInput;
 use super::syntax;
 use super::usage::{Action, Form, Mention, Step, Usage};
 use crate::schema::Declaration;
 
-/// A mask learns from this many records with its name which similar names are other fields.
-const LESSONS_MAX: u32 = 100;
 /// The keys of a map can be endless.
 const DISTINCT_MAX: usize = 1000;
 
-/// The names and comparisons of an expression, and which of them some record has settled. Clones
-/// share that.
+/// The names and comparisons of an expression that no record has settled, each with the evidence
+/// against it. Each sample needs its own clone.
 #[derive(Clone, Debug, Default)]
-pub struct NameCheck(Arc<Checks>);
+pub struct NameCheck(Vec<(Subject, Option<Doubt>)>);
 
-#[derive(Debug, Default)]
-struct Checks {
-    names: Vec<Name>,
-    /// Each with whether some record has had the expected type.
-    comparisons: Vec<(Expectation, AtomicBool)>,
-    /// Set at the end of the sample: whether a record must have each masked name that it lacked.
-    requires_masks: OnceLock<bool>,
+#[derive(Clone, Debug)]
+enum Subject {
+    Name(Arc<Name>),
+    Comparison(Expectation),
 }
 
+/// A name in an expression. Through it, a sample tells the workers what it has found about a mask.
 #[derive(Debug)]
-struct Name {
-    mention: Mention,
+pub(super) struct Name {
+    pub mention: Mention,
     /// The names beside it that the author has written too, and so knows to be others.
     neighbours: Vec<String>,
-    is_found: AtomicBool,
+    /// Whether a record must have it, unless an earlier one of its topic did.
+    is_required: AtomicBool,
+    /// The topics in which a record has had it.
+    topics: Mutex<BTreeSet<String>>,
     /// The paths of the similar fields that a record has had together with it, and whether their
     /// text has always been another.
     distinct: Mutex<BTreeMap<String, bool>>,
-    lessons_left: AtomicU32,
 }
 
 /// A likely mistake. A later record of the sample can refute it.
 #[derive(Clone, Debug)]
 pub struct Doubt {
-    /// Counts the names, and then the comparisons.
-    index: usize,
     /// The text before and after the records that were searched.
     claim: String,
     evidence: String,
@@ -73,134 +69,60 @@ pub struct Doubt {
 impl NameCheck {
     /// Finds the names of an expression without compiling it. An invalid one has none.
     pub fn parse(code: &str) -> NameCheck {
-        syntax::parse(code).map(|term| NameCheck::of(&Usage::of(&term))).unwrap_or_default()
+        let Ok(term) = syntax::parse(code) else { return NameCheck::default() };
+        let usage = Usage::of(&term);
+        NameCheck::of(&usage, &Name::all(&usage))
     }
 
-    pub(super) fn of(usage: &Usage) -> NameCheck {
-        let is_same = |a: &Mention, b: &Mention| a.name == b.name && a.parent == b.parent;
-        let mut required: Vec<Mention> = Vec::new();
-        for mention in usage.mentions.iter().filter(|it| !it.is_optional) {
-            match required.iter_mut().find(|known| is_same(known, mention)) {
-                Some(known) => known.action = known.action.max(mention.action),
-                None => required.push(mention.clone()),
-            }
-        }
-        required.retain(|own| {
-            let is_allowed = usage.mentions.iter().any(|it| it.is_optional && is_same(it, own));
-            own.action == Action::Masked || (own.is_exact && !is_allowed)
-        });
-        let names = required.into_iter().map(|own| Name::new(own, &usage.mentions));
-        let comparisons = usage.expectations.iter().map(|it| (it.clone(), AtomicBool::new(false)));
-        NameCheck(Arc::new(Checks {
-            names: names.collect(),
-            comparisons: comparisons.collect(),
-            requires_masks: OnceLock::new(),
-        }))
+    pub(super) fn of(usage: &Usage, names: &[Arc<Name>]) -> NameCheck {
+        // A name in a reshaped value says nothing about the records.
+        let names = names.iter().filter(|it| it.mention.is_exact && !it.mention.is_optional);
+        let comparisons = usage.expectations.iter().cloned().map(Subject::Comparison);
+        let subjects = names.cloned().map(Subject::Name).chain(comparisons);
+        NameCheck(subjects.map(|subject| (subject, None)).collect())
     }
 
     /// Returns whether no record can raise a doubt any more.
     pub fn is_settled(&self) -> bool {
-        self.unsettled().next().is_none()
+        self.0.is_empty()
     }
 
     /// Returns whether something unsettled can be in this member of the record.
     pub fn looks_into(&self, member: &str) -> bool {
-        let is_anywhere = |first: &Step| !matches!(first, Step::Name(_)) && member == "value";
-        self.unsettled().any(|(_, first)| first.is_name(member) || is_anywhere(first))
-    }
-
-    /// Returns the index and the first step of each unsettled name and comparison.
-    fn unsettled(&self) -> impl Iterator<Item = (usize, &Step)> {
-        let Checks { names, comparisons, .. } = &*self.0;
-        let names = names.iter().map(|it| (it.is_settled(), &it.mention.parent[0]));
-        let comparisons =
-            comparisons.iter().map(|(it, is_met)| (is_met.load(Ordering::Relaxed), &it.place[0]));
-        let all = names.chain(comparisons).enumerate();
-        all.filter(|(_, (is_settled, _))| !is_settled).map(|(index, (_, first))| (index, first))
-    }
-
-    /// Notes what a record of the sample settles, and updates `doubts`, which it keeps in order.
-    pub fn observe(&self, input: &JqInput<'_>, doubts: &mut Vec<Doubt>) {
-        for (index, _) in self.unsettled() {
-            let doubt = match self.0.names.get(index) {
-                Some(name) => name.observe(index, input),
-                None => self.observe_comparison(index, input),
-            };
-            let Some(doubt) = doubt else { continue };
-            match doubts.binary_search_by_key(&index, |known| known.index) {
-                Ok(at) if doubts[at].evidence.is_empty() => doubts[at] = doubt,
-                Ok(_) => {}
-                Err(at) => doubts.insert(at, doubt),
-            }
-        }
-        doubts.retain(|doubt| self.unsettled().any(|(index, _)| index == doubt.index));
-    }
-
-    fn observe_comparison(&self, index: usize, input: &JqInput<'_>) -> Option<Doubt> {
-        let (Expectation { place, expected }, is_met) =
-            &self.0.comparisons[index - self.0.names.len()];
-        let mut mismatch = None;
-        visit_at(&input.unguarded(), place, &mut Vec::new(), &mut |field, _| {
-            is_met.fetch_or(expected.is_met_by(field), Ordering::Relaxed);
-            mismatch = mismatch.or(expected.mismatch(field));
+        let mut first_steps = self.0.iter().map(|(subject, _)| match subject {
+            Subject::Name(name) => &name.mention.parent[0],
+            Subject::Comparison(comparison) => &comparison.place[0],
         });
-        let (found, hint) = mismatch?;
-        Some(Doubt {
-            index,
-            claim: format!(
-                "the field {} is compared with {expected}, but is not one",
-                path_of(place)
-            ),
-            evidence: format!(": it is {found}"),
-            hint: hint.to_owned(),
-            is_mask: false,
-        })
+        let is_anywhere = |first: &Step| !matches!(first, Step::Name(_)) && member == "value";
+        first_steps.any(|first| first.is_name(member) || is_anywhere(first))
     }
 
-    /// Ends the sample. A later record is unmasked if it lacks a masked name that no record has
-    /// had, and either has a similar name or `requires_masks` is set.
-    pub fn end_sample(&self, requires_masks: bool) {
-        self.0.requires_masks.get_or_init(|| requires_masks);
+    /// Notes what a record of the sample settles, or speaks against.
+    pub fn observe(&mut self, input: &JqInput<'_>) {
+        self.0.retain_mut(|(subject, known)| {
+            let (is_settled, doubt) = match subject {
+                Subject::Name(name) => name.observe(input),
+                Subject::Comparison(comparison) => compare(comparison, input),
+            };
+            if doubt.is_some() && known.as_ref().is_none_or(|it| it.evidence.is_empty()) {
+                *known = doubt;
+            }
+            !is_settled
+        });
     }
 
-    /// Returns why a mask seems to miss this record: each message with the field that would stay,
-    /// if that is known.
-    pub(super) fn missed_by_masks<'a>(
-        &self,
-        input: &'a JqInput<'_>,
-    ) -> Vec<(Option<Miss<'a>>, String)> {
-        let requires_masks = self.0.requires_masks.get();
-        let mut missed = Vec::new();
-        for name in self.0.names.iter().filter(|name| name.is_mask()) {
-            let learns = name.lessons_left.load(Ordering::Relaxed) > 0;
-            let mut finding = name.search(&input.unguarded(), learns);
-            if learns && finding.is_present {
-                name.learn(&finding);
-            }
-            let is_unseen = requires_masks.is_some() && !name.settle(&finding, input);
-            for miss in std::mem::take(&mut finding.misses) {
-                if !miss.is_beside_name && !name.excuses(&miss, &finding, is_unseen, input) {
-                    let message = format!(
-                        "the {} is absent or null, but {} is there and would stay; edit that too, \
-                         or write {} to keep it",
-                        name.subject(),
-                        miss.describe(),
-                        name.optional_form()
-                    );
-                    missed.push((Some(miss), message));
-                }
-            }
-            if is_unseen && requires_masks == Some(&true) && input.record().value.is_some() {
-                let message = format!(
-                    "the {} is not in any record so far; correct the name, or write {} if it may \
-                     be absent",
-                    name.subject(),
-                    name.optional_form()
-                );
-                missed.push((None, message));
+    /// Returns the likely mistakes that the records so far show.
+    pub fn doubts(&self) -> impl Iterator<Item = &Doubt> {
+        self.0.iter().filter_map(|(_, doubt)| doubt.as_ref())
+    }
+
+    /// Makes the first record of a topic unmasked if it lacks an unsettled masked name.
+    pub fn require_masks(&self) {
+        for (subject, _) in &self.0 {
+            if let Subject::Name(name) = subject {
+                name.is_required.store(true, Ordering::Relaxed);
             }
         }
-        missed
     }
 }
 
@@ -212,120 +134,138 @@ impl Doubt {
 }
 
 impl Name {
-    fn new(mention: Mention, all: &[Mention]) -> Name {
+    /// Returns each name of an expression once, with the use that decides about it.
+    pub fn all(usage: &Usage) -> Vec<Arc<Name>> {
+        // One `?` allows a name to be absent, but not for a mask that has none.
+        let rank = |it: &Mention| {
+            let is_masked = it.action == Action::Masked;
+            (is_masked, it.is_optional != is_masked, it.action)
+        };
+        let mut uses: Vec<&Mention> = Vec::new();
+        for own in &usage.mentions {
+            match uses.iter_mut().find(|it| it.name == own.name && it.parent == own.parent) {
+                Some(known) if rank(own) > rank(known) => *known = own,
+                Some(_) => {}
+                None => uses.push(own),
+            }
+        }
+        uses.into_iter().map(|own| Arc::new(Name::new(own, &usage.mentions))).collect()
+    }
+
+    fn new(mention: &Mention, all: &[Mention]) -> Name {
         let is_anywhere = |it: &Mention| it.parent.contains(&Step::Descend);
         let is_neighbour = |other: &&Mention| {
             // Reading `.email` does not show that `del(.emial)` is meant.
             let is_evidence = mention.action != Action::Masked || other.action != Action::Read;
             is_evidence
-                && (other.parent == mention.parent || is_anywhere(other) || is_anywhere(&mention))
+                && (other.parent == mention.parent || is_anywhere(other) || is_anywhere(mention))
         };
-        let neighbours = all.iter().filter(is_neighbour).map(|it| it.name.clone()).collect();
         Name {
-            mention,
-            neighbours,
-            is_found: AtomicBool::new(false),
+            mention: mention.clone(),
+            neighbours: all.iter().filter(is_neighbour).map(|it| it.name.clone()).collect(),
+            is_required: AtomicBool::new(false),
+            topics: Mutex::default(),
             distinct: Mutex::default(),
-            lessons_left: AtomicU32::new(LESSONS_MAX),
         }
     }
 
-    fn is_mask(&self) -> bool {
+    pub fn is_mask(&self) -> bool {
         self.mention.action == Action::Masked
     }
 
-    /// A name in a reshaped value says nothing about the records, so only a mask checks it.
-    fn is_settled(&self) -> bool {
-        !self.mention.is_exact || self.is_found.load(Ordering::Relaxed)
+    /// Returns whether it can be a field of the value, other than in JSON within a string.
+    pub fn is_in_value(&self) -> bool {
+        let parent = &self.mention.parent;
+        let may_be_value = parent[0].is_name("value") || parent[0] == Step::Descend;
+        may_be_value && !parent.contains(&Step::FromJson)
     }
 
-    /// Notes if the record or its schema has the name. Returns whether it is settled.
-    fn settle(&self, finding: &Finding<'_>, input: &JqInput<'_>) -> bool {
-        if !self.is_settled()
-            && (finding.is_present || self.declaration(input) == Declaration::Declared)
-        {
-            self.is_found.store(true, Ordering::Relaxed);
-        }
-        self.is_settled()
-    }
-
-    fn observe(&self, index: usize, input: &JqInput<'_>) -> Option<Doubt> {
+    /// Returns whether the record settles the name, and what speaks against it otherwise.
+    fn observe(&self, input: &JqInput<'_>) -> (bool, Option<Doubt>) {
         let Mention { name, action, .. } = &self.mention;
-        let root = &input.unguarded();
-        let finding = self.search(root, true);
-        if finding.is_present {
-            self.learn(&finding);
-        }
-        if self.settle(&finding, input) {
-            return None;
+        let finding = self.examine(input);
+        if self.is_had_by(input, &finding) {
+            return (true, None);
         }
 
+        // A new field is often another word, as `stage` is beside `state`.
         let misses = finding.misses.iter();
-        let misses = misses.filter(|miss| self.is_mask() || miss.likeness <= Likeness::Typo);
+        let misses =
+            misses.filter(|it| *action != Action::Assigned || it.likeness <= Likeness::Typo);
         // A schema's path has no steps for the members that `.[]` takes from an object.
+        let root = &input.unguarded();
         let is_lacking = self.declaration(input) == Declaration::Lacking
             && *action != Action::Assigned
             && (finding.has_parent || self.passes_only_arrays(root));
         let similar = match misses.min_by_key(|miss| miss.likeness) {
-            Some(miss) if miss.likeness == Likeness::Elsewhere => miss.describe(),
+            Some(miss) if miss.likeness >= Likeness::Elsewhere => miss.describe(),
             Some(miss) => miss.name().to_owned(),
             None if is_lacking => nearest(name, self.siblings(root)),
             None if self.is_mask() && input.record().value.is_some() => String::new(),
-            None => return None,
+            None => return (false, None),
         };
         let mut evidence = if is_lacking { ", nor in its schema" } else { "" }.to_owned();
         if !similar.is_empty() {
             evidence += &format!(" (nearest: {similar})");
         }
         let intent = if *action == Action::Assigned { "to add it" } else { "if it may be absent" };
-        Some(Doubt {
-            index,
+        let doubt = Doubt {
             claim: format!("the {} is not", self.subject()),
             evidence,
             hint: format!("correct the name, or write {} {intent}", self.optional_form()),
             is_mask: self.is_mask(),
-        })
+        };
+        (false, Some(doubt))
     }
 
-    /// Notes that the similar fields of a record that has the name are other fields.
-    fn learn(&self, finding: &Finding<'_>) {
-        let count_down = |left: u32| left.checked_sub(1);
-        let _ = self.lessons_left.try_update(Ordering::Relaxed, Ordering::Relaxed, count_down);
-        let mut distinct = self.distinct.lock().unwrap_or_else(PoisonError::into_inner);
-        let text = finding.value.as_ref().and_then(|value| value.as_str());
+    /// Searches a record, and notes that the similar fields beside the name are other fields.
+    pub fn examine<'a>(&self, input: &'a JqInput<'_>) -> Finding<'a> {
+        let mut finding = self.search(&input.unguarded());
+        finding.is_overdue = self.is_required.load(Ordering::Relaxed)
+            && !self.is_had_by(input, &finding)
+            && input.record().value.is_some();
+        let text = finding.values.first().and_then(|value| value.as_str());
         for miss in finding.misses.iter().filter(|miss| miss.is_beside_name) {
+            let path = miss.describe();
+            let mut distinct = self.distinct.lock().unwrap_or_else(PoisonError::into_inner);
             if distinct.len() < DISTINCT_MAX {
                 let differs = text.is_none() || text != miss.value.as_str();
-                *distinct.entry(miss.describe()).or_insert(true) &= differs;
+                *distinct.entry(path).or_insert(true) &= differs;
             }
         }
+        finding
+    }
+
+    /// Returns whether the record, its schema or an earlier record of its topic has the name.
+    fn is_had_by(&self, input: &JqInput<'_>, finding: &Finding<'_>) -> bool {
+        let is_had = finding.is_present || self.declaration(input) == Declaration::Declared;
+        if !self.is_mask() {
+            return is_had;
+        }
+        let topic = input.record().topic;
+        let mut topics = self.topics.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_had && !topics.contains(topic) {
+            topics.insert(topic.to_owned());
+        }
+        topics.contains(topic)
     }
 
     /// Returns whether a near miss in a record that lacks the name is known to be another field.
-    fn excuses(
-        &self,
-        miss: &Miss<'_>,
-        finding: &Finding<'_>,
-        is_unseen: bool,
-        input: &JqInput<'_>,
-    ) -> bool {
+    pub fn differs_from(&self, miss: &Miss<'_>, input: &JqInput<'_>) -> bool {
         let is_distinct = || {
             let distinct = self.distinct.lock().unwrap_or_else(PoisonError::into_inner);
             distinct.get(&miss.describe()) == Some(&true)
         };
-        let is_known = match miss.likeness {
-            Likeness::Part => !is_unseen || miss.value.as_str().is_none(),
-            Likeness::Spelling => false,
-            Likeness::Typo => is_distinct(),
-            Likeness::Elsewhere => (finding.is_present || !finding.has_parent) && is_distinct(),
-        };
-        // The schema of a change event declares the same data twice, as `before` and `after`.
         let are_both_declared = || {
-            miss.likeness != Likeness::Elsewhere
-                && self.declaration(input) == Declaration::Declared
+            self.declaration(input) == Declaration::Declared
                 && input.declares(&miss.names()) == Declaration::Declared
         };
-        is_known || miss.value.is_null() || are_both_declared()
+        match miss.likeness {
+            Likeness::Spelling => are_both_declared(),
+            Likeness::Typo | Likeness::Letter => is_distinct() || are_both_declared(),
+            Likeness::Elsewhere => is_distinct(),
+            Likeness::Earlier => false,
+        }
     }
 
     fn declaration(&self, input: &JqInput<'_>) -> Declaration {
@@ -342,21 +282,39 @@ impl Name {
     }
 
     /// Returns what to call the name in a message.
-    fn subject(&self) -> String {
-        let Mention { parent, name, form, .. } = &self.mention;
-        if matches!(form, Form::Header | Form::HeaderName) {
+    pub fn subject(&self) -> String {
+        let Mention { parent, name, .. } = &self.mention;
+        if self.is_header() {
             return format!("header '{name}'");
         }
         format!("field {}{}", path_of(parent), as_member(name))
     }
 
-    fn optional_form(&self) -> String {
+    pub fn optional_form(&self) -> String {
         match self.mention.form {
             Form::Member | Form::Header => format!("{}?", as_member(&self.mention.name)),
             Form::EntryKey => ".key? in the comparison".to_owned(),
             Form::HeaderName => ".name? in the comparison".to_owned(),
         }
     }
+}
+
+/// Returns whether the record settles a comparison, and what speaks against it otherwise.
+fn compare(comparison: &Expectation, input: &JqInput<'_>) -> (bool, Option<Doubt>) {
+    let Expectation { place, expected } = comparison;
+    let mut is_met = false;
+    let mut mismatch = None;
+    visit_at(&input.unguarded(), place, &mut Vec::new(), &mut |field, _| {
+        is_met |= expected.is_met_by(field);
+        mismatch = mismatch.or(expected.mismatch(field));
+    });
+    let doubt = mismatch.map(|(found, hint)| Doubt {
+        claim: format!("the field {} is compared with {expected}, but is not one", path_of(place)),
+        evidence: format!(": it is {found}"),
+        hint: hint.to_owned(),
+        is_mask: false,
+    });
+    (is_met, doubt)
 }
 
 /// Returns the expression for the steps. It omits those before an unknown place.

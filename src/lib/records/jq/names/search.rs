@@ -1,18 +1,20 @@
 //! Searches a record for a name, and for its near misses.
 
 use super::Name;
-use super::likeness::{Likeness, as_member, is_plain};
+use super::likeness::{Likeness, as_member, is_namesake, is_plain};
 use crate::records::jq::strings::from_json;
 use crate::records::jq::text::Text;
-use crate::records::jq::usage::{Form, Step};
+use crate::records::jq::usage::{Form, Mention, Step};
 use crate::records::jq::value::Value;
 
 /// What one record has of a name.
 #[derive(Default)]
-pub(super) struct Finding<'a> {
+pub(in crate::records::jq) struct Finding<'a> {
     pub is_present: bool,
-    /// Its first value that is not null, unless it is a header.
-    pub value: Option<Value<'a>>,
+    /// Whether the record must have it, and lacks it.
+    pub is_overdue: bool,
+    /// Its values that are not null, unless it is a header.
+    pub values: Vec<Value<'a>>,
     /// Whether the record has an object that the name could be in.
     pub has_parent: bool,
     pub misses: Vec<Miss<'a>>,
@@ -21,22 +23,18 @@ pub(super) struct Finding<'a> {
 /// A field or header that resembles a name.
 pub(in crate::records::jq) struct Miss<'a> {
     /// The names that lead to it from the record, including its own. An item has none.
-    path: Vec<Option<Text<'a>>>,
+    path: Path<'a>,
     /// For a header, its name.
     pub value: Value<'a>,
-    pub(super) likeness: Likeness,
+    pub likeness: Likeness,
     /// Whether the record has the name too.
-    pub(super) is_beside_name: bool,
-    pub is_header: bool,
-    /// Whether it is in JSON within a string.
-    pub is_in_text: bool,
+    pub is_beside_name: bool,
 }
 
 type Path<'a> = Vec<Option<Text<'a>>>;
 
 impl Name {
-    /// Searches for near misses where the name is absent, or everywhere if `is_thorough`.
-    pub(super) fn search<'a>(&self, root: &Value<'a>, is_thorough: bool) -> Finding<'a> {
+    pub(super) fn search<'a>(&self, root: &Value<'a>) -> Finding<'a> {
         let wanted = self.mention.name.as_str();
         let mut finding = Finding::default();
         visit_at(root, &self.mention.parent, &mut Vec::new(), &mut |parent, path| {
@@ -45,55 +43,49 @@ impl Name {
             finding.has_parent |= self.is_header() || matches!(parent, Value::Object(_));
             // A mask of a null `email` hides nothing if `Email` has the address.
             let own = parent.member(wanted);
-            let is_filled = is_present && !own.as_ref().is_some_and(|it| it.is_null());
-            if is_filled && finding.value.is_none() {
-                finding.value = own;
-            }
-            if is_filled && !is_thorough {
-                return;
-            }
+            let is_filled = is_present && !own.as_ref().is_some_and(Value::is_null);
+            finding.values.extend(own.filter(|_| is_filled));
             self.for_each_child(parent, &mut |name, value| {
                 if let Some(likeness) = Likeness::of(wanted, &name)
                     && !self.neighbours.iter().any(|known| *known == *name)
-                    && *name != *wanted
                 {
                     let path = [path, &[Some(name)]].concat();
-                    let is_beside =
+                    let is_beside_name =
                         if likeness == Likeness::Spelling { is_filled } else { is_present };
-                    finding.misses.push(self.miss(path, value, likeness, is_beside));
+                    finding.misses.push(Miss { path, value, likeness, is_beside_name });
                 }
             });
         });
+        if self.mention.parent.contains(&Step::Descend) && finding.is_present {
+            for miss in &mut finding.misses {
+                miss.is_beside_name |= miss.likeness != Likeness::Spelling;
+            }
+        }
 
         // An empty array does not show which fields belong in it.
         let has_place = finding.has_parent || !self.mention.parent.contains(&Step::Each);
-        if self.is_mask() && has_place && (is_thorough || finding.value.is_none()) {
+        if self.is_mask() && self.is_in_value() && has_place {
             self.search_elsewhere(root, &mut finding);
-        }
-        if self.mention.parent.contains(&Step::Descend) && finding.is_present {
-            for miss in finding.misses.iter_mut().filter(|miss| miss.likeness == Likeness::Typo) {
-                miss.is_beside_name = true;
-            }
         }
         finding
     }
 
-    /// Searches all objects of the value for the name, in any spelling.
+    /// Searches all objects of the value for namesakes.
     fn search_elsewhere<'a>(&self, root: &Value<'a>, finding: &mut Finding<'a>) {
-        let parent = &self.mention.parent;
-        let wanted = self.mention.name.as_str();
-        let is_exact = parent.iter().all(|step| matches!(step, Step::Name(_) | Step::Each));
-        if !is_exact || !parent[0].is_name("value") {
-            return;
-        }
-        let is_beside = finding.value.is_some();
-        let everywhere = [parent[0].clone(), Step::Descend];
-        visit_at(root, &everywhere, &mut Vec::new(), &mut |part, path| {
-            self.for_each_child(part, &mut |name, value| {
-                if Likeness::of(wanted, &name) == Some(Likeness::Spelling) {
-                    let path = [path, &[Some(name)]].concat();
-                    finding.misses.push(self.miss(path, value, Likeness::Elsewhere, is_beside));
+        let Mention { parent, name: wanted, .. } = &self.mention;
+        let Some((name, value)) = root.entry("value") else { return };
+        let is_beside_name = !finding.values.is_empty();
+        visit_at(&value, &[Step::Descend], &mut vec![Some(name)], &mut |part, path| {
+            part.visit_children(&mut |name, value| {
+                let Some(name) = name.filter(|name| is_namesake(wanted, name)) else { return };
+                let is_parent = |after| *name == **wanted && leads_to(parent, after, path);
+                if is_parent("after") {
+                    return;
                 }
+                let likeness =
+                    if is_parent("before") { Likeness::Earlier } else { Likeness::Elsewhere };
+                let path = [path, &[Some(name)]].concat();
+                finding.misses.push(Miss { path, value, likeness, is_beside_name });
             });
         });
     }
@@ -121,7 +113,7 @@ impl Name {
         names
     }
 
-    fn is_header(&self) -> bool {
+    pub(in crate::records::jq) fn is_header(&self) -> bool {
         matches!(self.mention.form, Form::Header | Form::HeaderName)
     }
 
@@ -145,17 +137,6 @@ impl Name {
             (Some(_), true) | (None, false) => {}
         });
     }
-
-    fn miss<'a>(
-        &self,
-        path: Path<'a>,
-        value: Value<'a>,
-        likeness: Likeness,
-        is_beside_name: bool,
-    ) -> Miss<'a> {
-        let is_in_text = self.mention.parent.contains(&Step::FromJson);
-        Miss { path, value, likeness, is_beside_name, is_header: self.is_header(), is_in_text }
-    }
 }
 
 impl Miss<'_> {
@@ -168,7 +149,7 @@ impl Miss<'_> {
     }
 
     /// Returns the path as an expression. The keys of a map can be the data that is being masked.
-    pub(super) fn describe(&self) -> String {
+    pub fn describe(&self) -> String {
         let parents = self.path[..self.path.len() - 1].iter().map(|name| match name {
             Some(name) if is_plain(name) => as_member(name),
             Some(_) | None => "[]".to_owned(),
@@ -178,7 +159,7 @@ impl Miss<'_> {
 }
 
 /// Calls `each` with the parts of `value` that the steps lead to, and with their paths.
-pub(in crate::records::jq) fn visit_at<'a>(
+pub(super) fn visit_at<'a>(
     value: &Value<'a>,
     steps: &[Step],
     path: &mut Path<'a>,
@@ -212,6 +193,18 @@ pub(in crate::records::jq) fn visit_at<'a>(
         }
         Step::Entries => {}
     }
+}
+
+/// Returns whether the steps can lead to the path, with the name `after` in place of a step `after`.
+fn leads_to(steps: &[Step], after: &str, path: &[Option<Text<'_>>]) -> bool {
+    let takes = |(step, name): (&Step, &Option<Text<'_>>)| match step {
+        Step::Name(own) => {
+            name.as_deref() == Some(if own == "after" { after } else { own.as_str() })
+        }
+        Step::Each | Step::Descend | Step::FromJson | Step::Entries => true,
+    };
+    steps.contains(&Step::Descend)
+        || (steps.len() == path.len() && steps.iter().zip(path).all(takes))
 }
 
 fn last_header<'a>(headers: &Value<'a>, wanted: &str) -> Option<(Text<'a>, Value<'a>)> {

@@ -19,6 +19,8 @@ pub(in crate::records::jq) enum Exception<'a> {
     Unreadable(&'static str),
     /// A result has data that the expression is meant to hide. This is the message.
     Unmasked(Box<str>),
+    /// The key of a result has such data.
+    UnmaskedKey,
     /// `break`, with the identity of its label.
     Break(usize),
     /// The consumer of a generator needs no more outputs.

@@ -59,7 +59,10 @@ pub enum PipelineErrorKind {
     /// data.
     Unmappable,
     /// A result still has data that its expression is meant to hide. The message quotes none.
-    Unmasked,
+    Unmasked {
+        /// Whether the data is in the key.
+        is_in_key: bool,
+    },
     /// An expression seems to misspell a name, or to compare a field with the wrong type.
     UnknownField {
         /// Says how to correct or accept it.
@@ -82,8 +85,9 @@ impl PipelineErrorKind {
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::Unreadable(_)
             | PipelineErrorKind::Expression { .. }
-            | PipelineErrorKind::Unmasked
             | PipelineErrorKind::Unmappable => true,
+            // The key would come again in its tombstone, which has no value to show the leak.
+            PipelineErrorKind::Unmasked { is_in_key } => !is_in_key,
         }
     }
 }

@@ -119,8 +119,8 @@ impl Expression {
                      unchanged"
                 ),
             },
-            JqErrorKind::Unmasked => PipelineError {
-                kind: PipelineErrorKind::Unmasked,
+            JqErrorKind::Unmasked { is_in_key } => PipelineError {
+                kind: PipelineErrorKind::Unmasked { is_in_key },
                 message: format!("{name} would not mask the record{at}: {error}"),
             },
             JqErrorKind::Failed | JqErrorKind::Fatal => PipelineError {

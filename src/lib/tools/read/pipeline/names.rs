@@ -5,7 +5,7 @@ use super::Pipeline;
 use super::decode::{Decoder, Nesting};
 use super::error::{PipelineError, PipelineErrorKind};
 use super::needs::{Need, Needs};
-use crate::records::jq::{Doubt, JqInput, NameCheck};
+use crate::records::jq::{JqInput, NameCheck};
 use crate::records::record::RecordView;
 use crate::tools::Reporter;
 use crate::types::Offset;
@@ -22,7 +22,8 @@ struct Unsettled {
     /// The name of the expression in messages.
     flag: &'static str,
     check: NameCheck,
-    doubts: Vec<Doubt>,
+    /// What the observed records are called.
+    records: String,
 }
 
 /// What earlier runs of a group or job have stored.
@@ -34,8 +35,6 @@ pub enum Progress {
     AtStart,
     /// They have passed records.
     Advanced,
-    /// They have passed records with these very expressions.
-    Pinned,
 }
 
 impl Progress {
@@ -50,14 +49,16 @@ impl Progress {
 }
 
 impl Survey {
-    /// Starts without a record. The workers of the pipeline learn what it finds.
-    pub fn new(pipeline: &Pipeline) -> Survey {
+    /// Starts without a record. Messages call those that it will observe `records`. The workers of
+    /// the pipeline learn what it finds.
+    pub fn new(pipeline: &Pipeline, records: &str) -> Survey {
         let map = pipeline.map.iter().map(|map| &map.expression);
         let stages = pipeline.selection.conditions.iter().chain(map);
         let own = stages.map(|stage| (stage.name, stage.filter.name_check().clone()));
         let all = own.chain(pipeline.output_names.iter().cloned());
         let checks = all.filter(|(_, check)| !check.is_settled());
-        let unsettled = checks.map(|(flag, check)| Unsettled { flag, check, doubts: Vec::new() });
+        let unsettled =
+            checks.map(|(flag, check)| Unsettled { flag, check, records: records.to_owned() });
         Survey { decoder: pipeline.worker().decoder, unsettled: unsettled.collect() }
     }
 
@@ -67,7 +68,12 @@ impl Survey {
     }
 
     pub(crate) fn has_doubts(&self) -> bool {
-        self.unsettled.iter().any(|it| !it.doubts.is_empty())
+        self.unsettled.iter().any(|it| it.check.doubts().next().is_some())
+    }
+
+    /// Adds what a survey of other records has left unsettled.
+    pub(crate) fn append(&mut self, other: Survey) {
+        self.unsettled.extend(other.unsettled);
     }
 
     /// Notes what a record says. One that cannot be decoded says nothing.
@@ -87,30 +93,24 @@ impl Survey {
         let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut headers);
         let declares = |path: &[&str]| decoder.declares(record, path);
         let input = JqInput::new(&view, embed).with_schema(&declares);
-        for Unsettled { check, doubts, .. } in unsettled.iter_mut() {
-            check.observe(&input, doubts);
+        for Unsettled { check, .. } in unsettled.iter_mut() {
+            check.observe(&input);
         }
         unsettled.retain(|it| !it.check.is_settled());
     }
 
-    /// Fails on a likely mistake in a first run, and warns of one in a later run. `records` says
-    /// which records were observed.
-    pub fn judge(
-        self,
-        records: &str,
-        progress: Progress,
-        reporter: &dyn Reporter,
-    ) -> Result<(), PipelineError> {
+    /// Fails on a likely mistake in a first run, and warns of one in a later run.
+    pub fn judge(self, progress: Progress, reporter: &dyn Reporter) -> Result<(), PipelineError> {
         let requires_masks = matches!(progress, Progress::None | Progress::AtStart);
         let mut warning = None;
-        for Unsettled { flag, check, doubts } in self.unsettled {
-            if progress != Progress::Pinned {
-                check.end_sample(requires_masks);
+        for Unsettled { flag, check, records } in self.unsettled {
+            if requires_masks {
+                check.require_masks();
             }
-            for doubt in doubts {
-                let message = format!("{flag}: {}", doubt.message(records));
+            for doubt in check.doubts() {
+                let message = format!("{flag}: {}", doubt.message(&records));
                 if progress == Progress::None || (doubt.is_mask && requires_masks) {
-                    let kind = PipelineErrorKind::UnknownField { hint: doubt.hint };
+                    let kind = PipelineErrorKind::UnknownField { hint: doubt.hint.clone() };
                     return Err(PipelineError { kind, message });
                 }
                 warning.get_or_insert(message);

@@ -100,7 +100,7 @@ impl Map {
         let input = JqInput::new(view, embed).with_schema(&declares);
         let edits = self.expression.evaluate(record, problems, |filter| filter.edit(&input));
         edits.map_err(|error| match error.kind {
-            PipelineErrorKind::Unmasked | PipelineErrorKind::Interrupted => error,
+            PipelineErrorKind::Unmasked { .. } | PipelineErrorKind::Interrupted => error,
             _ => PipelineError { kind: PipelineErrorKind::Unmappable, ..error },
         })
     }

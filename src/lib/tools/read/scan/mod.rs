@@ -203,7 +203,7 @@ impl Scanner {
         let client = limit.wait(client)??;
         let topics = std::slice::from_ref(topic);
         let survey = limit.wait(Box::pin(survey::sample(&client, topics, &pipeline)))?;
-        survey.judge(&survey::records_of(topics), Progress::None, &Silent)?;
+        survey.judge(Progress::None, &Silent)?;
         Ok(Scanner {
             source: Source::new(Consumer::new(&client), &Silent),
             client,

@@ -3,7 +3,7 @@
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::tools::copy::resume::CopyPlan;
 use klog::internal::tools::read::blocking::read_records;
-use klog::internal::tools::read::pipeline::{Map, OnError, PipelineErrorKind};
+use klog::internal::tools::read::pipeline::{Map, PipelineErrorKind};
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{ToolError, ToolErrorKind};
 
@@ -19,7 +19,7 @@ pub fn check(plan: &CopyPlan<'_>, filter: &Filter, source: &Session) -> anyhow::
     pipeline::check_names(&filter.pipeline, source, topics, || plan.progress)?;
     let is_mask = filter.pipeline.map.as_ref().is_some_and(Map::is_mask);
     // A run that resumes is past the first records.
-    if !is_mask || plan.resumes || filter.pipeline.on_error == OnError::Skip {
+    if !is_mask || plan.resumes {
         return Ok(());
     }
 
@@ -48,7 +48,7 @@ pub fn check(plan: &CopyPlan<'_>, filter: &Filter, source: &Session) -> anyhow::
         },
     );
     match refusal {
-        Some(error) if matches!(error.kind, PipelineErrorKind::Unmasked) => {
+        Some(error) if matches!(error.kind, PipelineErrorKind::Unmasked { .. }) => {
             Err(filter.tool_error(error).into())
         }
         Some(_) | None => Ok(()),
