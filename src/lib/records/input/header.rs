@@ -351,9 +351,13 @@ impl Sample {
         // Spreadsheets pad titles to the width of the table.
         let may_be_title =
             filled_width(first) < first.len() && !self.rows[1..].iter().any(has_number);
+        // Only a third row can show that the second is the header.
+        let may_be_comment =
+            first[0].starts_with(b"#") && !self.rows[1].iter().any(has_type) && self.rows.len() < 3;
         self.rows.len() == SAMPLE_ROWS
             || (filled_width(first) > 1
                 && !may_be_title
+                && !may_be_comment
                 && !is_comment(first)
                 && self.rows.iter().all(fits))
     }
@@ -363,15 +367,27 @@ impl Sample {
         let Some(first) = self.rows.first() else { return Ok(()) };
         let cells = Vec::from_iter(first.iter().map(<[u8]>::trim_ascii));
         let shown = excerpt(&cells.join(&b", "[..]));
+        let lines_before = |index: usize| {
+            let row_at = start + self.spans[index].start;
+            lines(&input[..row_at + padding_len(&input[row_at..])]).count()
+        };
         if let Some(index @ 1..) = self.table_start()
             && self.gaps.contains(&index)
             && filled_width(&self.rows[index]) > first.len()
         {
-            let row_at = start + self.spans[index].start;
-            let lines_count = lines(&input[..row_at + padding_len(&input[row_at..])]).count();
             return Err(format!(
                 "the first row, '{shown}', is narrower than the table below it; if it is a title, \
-                 add --skip-lines {lines_count}"
+                 add --skip-lines {}",
+                lines_before(index)
+            ));
+        }
+        if let Some(index @ 1..) = self.rows.iter().position(|row| !row[0].starts_with(b"#"))
+            && self.names_typed_column(index)
+        {
+            return Err(format!(
+                "the first row, '{shown}', looks like a comment above the header; if it is the \
+                 header, add --allow-ambiguous, and if not, add --skip-lines {}",
+                lines_before(index)
             ));
         }
         if self.starts_with_data() {
@@ -383,6 +399,14 @@ impl Sample {
         Ok(())
     }
 
+    /// Returns whether the row at `index` has only words, and one is above a column of typed cells.
+    fn names_typed_column(&self, index: usize) -> bool {
+        let [row, below @ ..] = &self.rows[index..] else { return false };
+        let is_name = |cell: &[u8]| !cell.trim_ascii().is_empty() && !has_type(cell);
+        let is_typed = |column: usize| below.iter().all(|it| it.get(column).is_some_and(has_type));
+        !below.is_empty() && row.iter().all(is_name) && (0..row.len()).any(is_typed)
+    }
+
     /// Fails if the comment above the first row, which is as wide, may be the header.
     fn check_comment(&self, comment: &ByteRecord) -> Result<(), String> {
         // Prose has a space after its commas, and several words between them. Typed cells below
@@ -391,7 +415,9 @@ impl Sample {
         let has_words =
             |cell: &[u8]| cell.strip_prefix(b"#").unwrap_or(cell).trim_ascii().contains(&b' ');
         let has_types = self.rows.iter().skip(1).flatten().any(has_type);
-        if comment.len() < 2 || is_spaced && (has_types || comment.iter().any(has_words)) {
+        let is_ruler = comment.as_slice().is_ascii()
+            && !comment.as_slice().iter().any(u8::is_ascii_alphanumeric);
+        if is_ruler || is_spaced && (has_types || comment.iter().any(has_words)) {
             return Ok(());
         }
         let shown = excerpt(&Vec::from_iter(comment).join(&self.delimiter));

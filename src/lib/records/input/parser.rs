@@ -586,6 +586,11 @@ mod tests {
         }
         check(&csv, "# made by numpy\n# x,y\n1,2\n", &[r##"{"# x":"1","y":"2"}"##]);
         check(&csv, "#,name\n1,ann\n", &[r##"{"#":"1","name":"ann"}"##]);
+        check(&csv, "#id,name\n1,ann\n", &[r##"{"#id":"1","name":"ann"}"##]);
+        let words = [r##"{"#id":"a","name":"ann"}"##, r##"{"#id":"b","name":"bob"}"##];
+        check(&csv, "#id,name\na,ann\nb,bob\n", &words);
+        check(&csv, "# all our tags\ntag\nred\n", &[r#"{"tag":"red"}"#]);
+        check(&csv, "# ids\nid\n1\n", &[r#"{"id":"1"}"#]);
         for comment in ["# note", "# by Ann, in May", "# a,b,c"] {
             let input = format!("{comment}\nname,city\nann,rome\n");
             check(&csv, &input, &[r#"{"name":"ann","city":"rome"}"#]);
@@ -594,6 +599,8 @@ mod tests {
             ("# name,city\nann,rome\nbob,oslo\n", "--allow-ambiguous"),
             ("# host,port\nweb,http\ndb,5432\nmq,5672\n", "--allow-ambiguous"),
             ("# name, city\nann, rome\nbob, oslo\n", "--allow-ambiguous"),
+            ("# tag\nred\ngreen\n", "--allow-ambiguous"),
+            ("#comment,x\nid,name\n1,ann\n", "--skip-lines 1"),
             ("ann,1990,1995\nbob,1985,2019\n", "--columns"),
             ("Source,Survey\r\n\r\nage,10,20\r\nann,1,2\r\n", "--skip-lines 2"),
         ] {
