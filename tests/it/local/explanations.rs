@@ -96,4 +96,9 @@ fn idle_topics_have_no_recent_record_and_no_group() {
     sandbox.run("topic create _schemas app-counts-changelog").assert_success();
     assert_eq!(names("--idle 30d"), "empty\nold\n");
     assert_eq!(names("--idle 30d app-counts-changelog"), "app-counts-changelog\n");
+
+    sandbox.run("topic create heartbeats device.heartbeats").assert_success();
+    assert_eq!(names("--idle 30d"), "device.heartbeats\nempty\nheartbeats\nold\n");
+    sandbox.run("topic create eu.checkpoints.internal eu.heartbeats").assert_success();
+    assert_eq!(names("--idle 30d"), "device.heartbeats\nempty\nold\n");
 }

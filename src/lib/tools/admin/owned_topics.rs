@@ -41,8 +41,6 @@ static OWNED_NAME: LazyLock<Regex> = LazyLock::new(|| {
         // Kafka Streams.
         r".+-(changelog|repartition)",
         r".+-(?i:subscription-(registration|response))(-[0-9]+)?-topic",
-        // MirrorMaker 2.
-        r"(.+\.)?heartbeats",
     ];
     Regex::new(&format!("^(?:{})$", patterns.join("|"))).expect("the pattern is valid")
 });
@@ -157,13 +155,13 @@ fn by_name(cluster: &Cluster, is_mirror: bool) -> BTreeSet<TopicName> {
 
     let is_owned = |topic: &&TopicInfo| {
         let name = topic.name.as_str();
-        let is_bookkeeping = topic.internal || BOOKKEEPING_NAME.is_match(name);
+        let source = name.strip_suffix("heartbeats");
+        let is_heartbeats = source.is_some_and(|it| it.is_empty() || sources.contains(&it));
+        let is_bookkeeping =
+            topic.internal || BOOKKEEPING_NAME.is_match(name) || is_heartbeats && has_mirror_maker;
         if is_mirror {
-            let source = name.strip_suffix("heartbeats");
-            let is_heartbeats = source.is_some_and(|it| it.is_empty() || sources.contains(&it));
             // ksqlDB is a Streams application.
-            return is_bookkeeping && !name.starts_with("_confluent-ksql-")
-                || is_heartbeats && has_mirror_maker;
+            return is_bookkeeping && !name.starts_with("_confluent-ksql-");
         }
         is_bookkeeping
             || state_topics::dependents(&topic.name).is_some()
