@@ -106,6 +106,16 @@ fn idle_part_holds_back_no_other_stream_and_is_sent() {
     wait_for_records(&shipper, &format!("{before}done|"));
 }
 
+#[test]
+fn nuls_at_the_start_of_a_container_log_are_a_bad_line() {
+    let node = Node::start();
+    let mut shipper = Shipper::new(node.address(), "t", "--follow a.log --input cri");
+    shipper.append("a.log", "\0".repeat(100) + &cri(&["stdout F 1"]));
+    assert_eq!(shipper.run_once(""), Some(1));
+    assert!(shipper.stderr().contains("not a valid line"), "{}", shipper.stderr());
+    assert_eq!(shipper.records("%s|"), "1|");
+}
+
 /// Each run is killed while one stream is ahead of the other.
 #[test]
 fn killed_shipper_sends_each_line_of_both_streams_once() {

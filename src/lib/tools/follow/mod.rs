@@ -454,8 +454,12 @@ impl Follower {
                 // The line before this newline was taken without it.
                 (Some(last), [b'\n', ..]) if !b"\n\0".contains(last) => 1,
                 (Some(last), [b'\r', b'\n', ..]) if !b"\n\0".contains(last) => 2,
-                // A program that does not append leaves a hole when its file is truncated.
-                _ => unread.iter().take_while(|byte| lines == 0 && **byte == 0).count(),
+                // A program that does not append leaves a hole when its file is truncated. A
+                // container runtime appends, so one NUL stays there, to be reported as damage.
+                _ => {
+                    let hole = unread.iter().take_while(|byte| lines == 0 && **byte == 0);
+                    hole.skip(usize::from(self.splitter.container.is_some())).count()
+                }
             };
             if padding_len > 0 {
                 self.consume(padding_len);
