@@ -35,6 +35,8 @@ pub struct Status {
     pub held_records: Metric,
     /// The time of the last commit in milliseconds since 1970, or 0 before the first.
     pub committed_at_ms: Metric,
+    /// The clusters in which a broker has answered since the start.
+    pub connected_clusters: Metric,
     lag: Mutex<Option<Lag>>,
     reading: Mutex<Reading>,
     /// The most serious error of the current outage of each [`Side`], with its notice.

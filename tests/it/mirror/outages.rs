@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use klog::internal::protocol::api::ApiKey;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -77,6 +78,35 @@ fn route_that_is_stopped_during_a_source_outage_fails() {
         process.expect_stderr("cannot read: ");
         assert_eq!(stop(&mut process), Some(1), "{route}");
     }
+}
+
+/// Starts a consumer of a missing topic, and returns it with the address of its metrics.
+fn serving_consumer(brokers: &str) -> (MirrorProcess, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
+    command.args(["consume", "t", "--http", "127.0.0.1:0", "-b", brokers]);
+    command.args(["-X", "socket.connection.setup.timeout.ms=600000"]);
+    let mut process = MirrorProcess::spawn(&mut command);
+    let started = process.stderr_lines.find(|line| line.contains("started ")).unwrap();
+    let (_, url) = started.split_once("http://").unwrap();
+    (process, url.trim_end_matches("/metrics").to_owned())
+}
+
+#[test]
+fn consumer_is_healthy_only_while_a_broker_answers() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let (_process, address) = serving_consumer(&silent.local_addr().unwrap().to_string());
+    assert_eq!(get(&address, "/health").0, 503);
+
+    let node = ProxiedNode::start();
+    let (mut process, address) = serving_consumer(&node.address);
+    process.expect_stderr("waiting for it");
+    assert_eq!(get(&address, "/health").0, 200);
+    let (release, released) = std::sync::mpsc::channel::<()>();
+    node.before(ApiKey::Metadata, move |_, _| _ = released.recv());
+    process.expect_stderr("(no response)");
+    assert_eq!(get(&address, "/health").0, 503);
+    drop(release);
+    process.expect_stderr("reading again");
 }
 
 #[test]

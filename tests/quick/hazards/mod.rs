@@ -228,6 +228,12 @@ fn a_missing_topic_is_awaited_only_without_an_end() {
             let start = if script.contains("mirror") { "" } else { "-o end" };
             let script = script.replace("-o start", "");
             let script = format!("exec {script} {start} --http 127.0.0.1:0 > out");
+            let mut stopped = MirrorProcess::spawn(&mut scene.command(&script));
+            stopped.expect_stderr("; waiting for it");
+            kill(Pid::from_raw(stopped.child.id().cast_signed()), Signal::SIGTERM).unwrap();
+            stopped.expect_stderr("klog: stopped ");
+            assert!(stopped.child.wait().unwrap().success());
+
             let mut job = MirrorProcess::spawn(&mut scene.command(&script));
             let mut awaited = vec!["; waiting for it", "metrics at http://"];
             while !awaited.is_empty() {

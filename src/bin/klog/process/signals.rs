@@ -2,8 +2,8 @@
 //! shutdown, and the second exits at once.
 
 use std::io;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -29,6 +29,8 @@ const SLOW_SHUTDOWN_MESSAGE: &str =
 static INTERRUPTS: Mutex<Option<SignalsInfo<WithRawSiginfo>>> = Mutex::new(None);
 /// Whether a Ctrl-C was read from [`INTERRUPTS`] and not taken yet.
 static HAS_CTRL_C: AtomicBool = AtomicBool::new(false);
+/// See [`install_with`].
+static ON_FIRST: OnceLock<fn()> = OnceLock::new();
 
 /// Sends `signal` to the terminal's foreground process group, as Ctrl-C and Ctrl-Z do outside raw
 /// mode.
@@ -91,16 +93,18 @@ pub fn runtime(builder: &mut Builder) -> anyhow::Result<Runtime> {
         .context("cannot start the async runtime")
 }
 
-/// Installs the signal handlers. The first signal cancels the token.
-pub fn install(out: Output) -> io::Result<CancellationToken> {
-    install_with(out, || {})
+/// Like [`install`], and calls `on_first` on another thread at the first signal.
+pub fn install_with(out: Output, on_first: fn()) -> io::Result<CancellationToken> {
+    ON_FIRST.get_or_init(|| on_first);
+    install(out)
 }
 
-/// Like [`install`], and calls `on_first` on another thread at the first signal.
-pub fn install_with(
-    out: Output,
-    on_first: impl FnOnce() + Send + 'static,
-) -> io::Result<CancellationToken> {
+/// Installs the signal handlers, unless that was done. The first signal cancels the token.
+pub fn install(out: Output) -> io::Result<CancellationToken> {
+    static INSTALLED: OnceLock<CancellationToken> = OnceLock::new();
+    if let Some(token) = INSTALLED.get() {
+        return Ok(token.clone());
+    }
     // Signals get a dedicated thread, because any other thread may be blocked in a write to a full
     // pipe, or waiting for one that is.
     let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -114,12 +118,14 @@ pub fn install_with(
         block_in_this_thread();
         runtime.block_on(signals.next());
         cancelled.cancel();
-        on_first();
+        if let Some(on_first) = ON_FIRST.get() {
+            on_first();
+        }
         let end = runtime.block_on(second_signal(&mut signals, out));
         reraise_ctrl_c();
         std::process::exit(end.code().into());
     })?;
-    Ok(token)
+    Ok(INSTALLED.get_or_init(|| token).clone())
 }
 
 /// Waits for the signal that forces an exit, and tells the user about that option. A graceful

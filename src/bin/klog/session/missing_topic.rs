@@ -6,13 +6,17 @@ use klog::client::ClientError;
 use klog::internal::tools::{Reporter as _, Side};
 
 use super::Session;
-use crate::error::{self, Code, Failure};
+use crate::error::{self, Code, Failure, SilentExit};
+use crate::output::Output;
+use crate::process::signals;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A poll that takes longer is an outage. The request itself times out much later.
+const UNANSWERED_MAX: Duration = Duration::from_secs(3);
 
 impl Session {
     /// Calls `find` until it no longer fails for a missing topic, or until `timeout`. Its argument
-    /// says whether it has failed before.
+    /// says whether it has failed before. A signal ends the wait and the subcommand, with success.
     pub fn await_topic<T>(
         &self,
         timeout: Duration,
@@ -21,10 +25,16 @@ impl Session {
         let started = Instant::now();
         let mut is_waiting = false;
         loop {
-            let error = match find(is_waiting) {
+            let alarm = is_waiting.then(|| self.runtime.spawn(report_unanswered(self.out)));
+            let found = find(is_waiting);
+            if let Some(alarm) = alarm {
+                alarm.abort();
+            }
+            let error = match found {
                 Err(error) if started.elapsed() < timeout => error,
                 result => return result.inspect(|_| self.out.recovered(Side::Source)),
             };
+            let shutdown = signals::install(self.out)?;
             let failure = error::classify(&error);
             match error.downcast_ref::<ClientError>() {
                 _ if failure.code == Code::UnknownTopic => {
@@ -39,7 +49,11 @@ impl Session {
             is_waiting = true;
             // Brokers do not announce new topics.
             let pause = POLL_INTERVAL.min(timeout.saturating_sub(started.elapsed()));
-            self.block_on(async { tokio::time::sleep(pause).await });
+            let sleep = async { tokio::time::sleep(pause).await };
+            if self.block_on(shutdown.run_until_cancelled(sleep)).is_none() {
+                self.out.info("stopped waiting for the topic");
+                return Err(SilentExit(0).into());
+            }
         }
     }
 
@@ -49,4 +63,11 @@ impl Session {
         let suggestion = suggestion.map(|question| format!(" ({question})")).unwrap_or_default();
         self.out.info_once(format!("{}; waiting for it{suggestion}", missing.message));
     }
+}
+
+async fn report_unanswered(out: Output) {
+    tokio::time::sleep(UNANSWERED_MAX).await;
+    let what = "Metadata".to_owned();
+    let error = ClientError::Timeout { what, after: UNANSWERED_MAX, setting: "no response" };
+    out.outage(Side::Source, &error, "retrying");
 }

@@ -32,7 +32,7 @@ pub use self::config::{
 use crate::args::ConfirmArgs;
 use crate::context::Context;
 use crate::error::{self, Failure, hints};
-use crate::output::Output;
+use crate::output::{Output, STATUS};
 use crate::process::signals;
 
 /// How long [`Session::prefer_current`] looks for a broker with a controller.
@@ -90,6 +90,7 @@ impl Session {
         session
             .block_on(session.client.reach())
             .map_err(|error| connect_error(error, &session.brokers, session.out))?;
+        STATUS.connected_clusters.add(1);
         Ok(session)
     }
 

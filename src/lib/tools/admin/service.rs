@@ -90,6 +90,9 @@ impl Service {
 
     /// Returns why the tool makes no progress.
     fn problem(&self) -> Option<String> {
+        if self.status.connected_clusters.get() == 0 {
+            return Some("starting: no broker has answered yet".to_owned());
+        }
         let stalled =
             self.stall.lock().unwrap_or_else(PoisonError::into_inner).stalled_for(Instant::now());
         self.outage().or(stalled.map(|time| {

@@ -7,7 +7,7 @@ use klog::internal::tools::copy::{CLIENT_PROPERTIES, require_acks};
 use super::args::CopyArgs;
 use crate::context::Context;
 use crate::error::hints::Hint;
-use crate::error::{self, Failure};
+use crate::error::{self, Failure, SilentExit};
 use crate::session::{self, CommandProperties, Session, SessionConfig};
 
 /// Without transactions, a record that timed out may be stored or not. So a copy or mirror that
@@ -68,7 +68,7 @@ impl Clusters {
 
     /// Makes the commands in the hint of an error use the source. All others use the target.
     pub fn source_error(&self, error: anyhow::Error) -> anyhow::Error {
-        if !self.are_two() {
+        if !self.are_two() || error.is::<SilentExit>() {
             return error;
         }
         let mut failure = error::classify(&error.context("source cluster"));
