@@ -1,5 +1,7 @@
 //! Blocking access to a cluster.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::pin::{Pin, pin};
 
 use tokio::runtime::Runtime;
@@ -44,10 +46,20 @@ impl Endpoint<'_> {
 
     /// Returns whether a topic has never had a record.
     pub fn is_unwritten(&self, topic: &TopicInfo) -> Result<bool, ClientError> {
-        let tp = |partition| TopicPartition { topic: topic.name.clone(), partition };
-        let tps = Vec::from_iter(topic.partitions.iter().map(|partition| tp(partition.index)));
-        let watermarks = self.watermarks(&tps)?.require_all()?;
-        Ok(tps.iter().filter_map(|tp| watermarks.of(tp)).all(|(_, end)| end == Offset::ZERO))
+        let stored = self.stored_ranges(topic, Isolation::ReadUncommitted)?;
+        Ok(stored.values().all(|range| range.end == Offset::ZERO))
+    }
+
+    /// Returns the offsets that a consumer can read now in each partition.
+    pub fn stored_ranges(
+        &self,
+        topic: &TopicInfo,
+        isolation: Isolation,
+    ) -> Result<BTreeMap<TopicPartition, Range<Offset>>, ClientError> {
+        let tps = Vec::from_iter(topic.partitions.iter().map(|partition| topic.tp(partition)));
+        let watermarks = self.watermarks_at(&tps, isolation)?.require_all()?;
+        let range_of = |tp: TopicPartition| watermarks.of(&tp).map(|(start, end)| (tp, start..end));
+        Ok(tps.into_iter().filter_map(range_of).collect())
     }
 
     /// Fetches the start and end offsets that a consumer sees at this isolation level.

@@ -177,6 +177,15 @@ fn repartitioned_copy_keeps_the_partitioner_of_its_source() {
     assert_eq!(placed(&node, "java"), before);
     run_words(&node, "topic copy wide java --append", "").assert_failure(1, &["--allow-loss"]);
     assert_eq!(placed(&node, "java"), before);
+
+    // The flag of the hint also works after a refused run has stored its checkpoint.
+    for copy in ["topic copy wide java --append", "topic copy wide java --append --txn id"] {
+        run_words(&node, copy, "").assert_failure(1, &["-X partitioner=murmur2"]);
+        ok_words(&node, &format!("{copy} -X partitioner=murmur2"), "");
+        assert_eq!(placed(&node, "java"), before);
+    }
+    run_words(&node, "topic copy wide java --append -X partitioner=fnv1a", "")
+        .assert_failure(1, &["were placed by murmur2"]);
 }
 
 #[test]

@@ -171,6 +171,32 @@ fn resumed_copy_keeps_the_keys_of_other_writers() {
 }
 
 #[test]
+fn repeated_append_without_progress_leaves_no_outdated_key() {
+    let node = Node::start();
+    ok_words(&node, "topic create t u -p 1 -c cleanup.policy=compact", "");
+    let copy = |words: &str| {
+        run_words(&node, &format!("topic copy {words} --append --where .value==1"), "")
+    };
+    ok_words(&node, "produce t -K =", "a=1\ngone=1\nb=1\n");
+    ok_words(&node, "produce u -K =", "a=2\nother=1\n");
+    for words in ["t c", "u c", "t trimmed", "u trimmed"] {
+        copy(words).assert_success();
+    }
+    ok_words(&node, "produce t -K =", "a=2\nother=2\n");
+    copy("t c -o 4").assert_failure(1, &["1 key in 'c'", "--txn"]);
+    copy("t c -o 3").assert_success();
+    let merged = "a=1\ngone=1\nb=1\nother=1\na=NULL\n";
+    assert_eq!(ok_words(&node, "consume c -e -K = -Z", ""), merged);
+
+    // As after compaction, the source has no trace of the key `gone`.
+    ok_words(&node, "topic config set t cleanup.policy=compact,delete retention.ms=-1 -y", "");
+    ok_words(&node, "topic trim t -o 2 -y", "");
+    copy("t trimmed").assert_failure(1, &["1 key in 'trimmed'", "--allow-loss"]);
+    copy("t trimmed --allow-loss").assert_success();
+    assert!(ok_words(&node, "consume trimmed -e -K = -Z", "").ends_with("b=1\na=NULL\n"));
+}
+
+#[test]
 fn copy_deletes_its_own_keys_after_its_transactional_id_has_expired() {
     let data = tempfile::tempdir().unwrap();
     let copy = |id: &str| format!("topic copy t {id} --txn {id} --where .value==1");

@@ -212,6 +212,30 @@ fn key_whose_newer_value_does_not_match_is_deleted_in_the_target() {
 }
 
 #[test]
+fn following_copy_keeps_a_key_that_another_producer_has_overwritten() {
+    for flags in [&["--where", ".value==1"][..], &["--where", ".value==1", "--txn", "id"]] {
+        let node = Node::start();
+        ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+        ok_words(&node, "produce t -K =", "taken=1\nregained=1\nown=1\n");
+        let _copy = Follower::start(&node, flags);
+        let first = "taken=1\nregained=1\nown=1\n";
+        until_holds(&node, "c -K = -Z", first);
+        ok_words(&node, "produce c -K =", "taken=1\nregained=7\n");
+        ok_words(&node, "produce t -K =", "taken=2\nregained=1\nregained=2\nown=2\n");
+        let later = "taken=1\nregained=7\nregained=1\nregained=NULL\nown=NULL\n";
+        until_holds(&node, "c -K = -Z", &format!("{first}{later}"));
+    }
+}
+
+#[test]
+fn following_copy_checks_its_other_topics_before_it_awaits_its_source() {
+    let node = Node::start();
+    Follower::start(&node, &["--dead-letter", "d"]).assert_exit(1, "dead-letter topic 'd'");
+    ok_words(&node, "produce c", "1\n");
+    Follower::start(&node, &[]).assert_exit(1, "already exists");
+}
+
+#[test]
 fn copy_resumes_with_another_spelling_of_its_filters() {
     let node = Node::start();
     let copy = |flags: &[&str]| {

@@ -2,7 +2,7 @@
 //! queues, and the sender drains them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -135,6 +135,8 @@ pub(super) struct Accumulator {
     pub(super) send_requested: AtomicBool,
     pub(super) flushing: AtomicUsize,
     pub(super) closed: AtomicBool,
+    /// The producer id that the sender has last adopted, or -1.
+    pub(super) producer_id: AtomicI64,
     /// Whether the sender has stopped, so that outstanding batches never get a result.
     has_sender_stopped: AtomicBool,
     /// The fatal error that closed the producer, if any.
@@ -256,7 +258,7 @@ impl Topic {
 
 impl Accumulator {
     pub(super) fn new(config: ProducerConfig) -> Accumulator {
-        Accumulator { config, ..Accumulator::default() }
+        Accumulator { config, producer_id: AtomicI64::new(-1), ..Accumulator::default() }
     }
 
     /// Applies new metadata. A missing topic keeps its partitions, because it may reappear while

@@ -423,9 +423,14 @@ impl Producer {
         Ok(())
     }
 
-    /// Returns the producer id that the transactional id has now.
-    pub(crate) fn transactional_producer_id(&self) -> Option<i64> {
-        Some(self.transactions().ok()?.identity().id)
+    /// Returns the current producer id, if there is one.
+    pub(crate) fn id(&self) -> Option<i64> {
+        match self.transactions() {
+            Ok(transactions) => Some(transactions.identity().id),
+            Err(_) => {
+                Some(self.accumulator.producer_id.load(Ordering::Acquire)).filter(|id| *id >= 0)
+            }
+        }
     }
 
     /// Adds a group's offsets to the transaction, so they are committed only if it commits

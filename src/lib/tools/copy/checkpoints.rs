@@ -193,7 +193,7 @@ impl CheckpointStore {
 
     fn add_producer(&mut self, job: &Job<'_>) {
         if self.filter_hash.is_some() {
-            self.producer_ids.extend(job.producer().transactional_producer_id());
+            self.producer_ids.extend(job.producer().id());
         }
     }
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::dead_letters::DeadLetters;
+use super::overwrites::Overwrites;
 use super::routes::Routes;
 use super::{Checkpoints, Transform};
 use crate::client::{ClientError, Cluster, Consumer, Position};
@@ -45,6 +46,8 @@ pub struct Copier<'a> {
     pub(super) routes: Routes<'a>,
     pub(super) job: Job<'a>,
     pub(super) dead_letters: Option<DeadLetters<'a>>,
+    /// Set if the transform's tombstones must spare the keys of other producers.
+    pub(super) overwrites: Option<Overwrites>,
     /// The source partitions that get checkpoints.
     pub(super) assigned: BTreeSet<TopicPartition>,
     /// What has happened in the source. The caller takes what it has handled.
@@ -84,6 +87,7 @@ impl<'a> Copier<'a> {
             routes,
             job,
             dead_letters: None,
+            overwrites: None,
             assigned: BTreeSet::new(),
             changes: SourceChanges::default(),
             incomplete: BTreeMap::new(),

@@ -8,6 +8,7 @@ mod dead_letters;
 mod delivery;
 mod group;
 pub mod mirror;
+mod overwrites;
 pub mod redrive;
 pub mod resume;
 pub(super) mod routes;

@@ -12,6 +12,7 @@ use super::checkpoints::{CheckpointStore, Saved, StoredOffsets};
 use super::dead_letters::DeadLetters;
 use super::delivery::target_truncated;
 use super::group::check_checkpoint_group;
+use super::overwrites::Overwrites;
 use super::{
     Checkpoints, Copier, CopierParams, is_same_cluster, named_offset, partitions_of,
     source_truncated,
@@ -295,6 +296,13 @@ impl<'a> CopyPlan<'a> {
         Ok(Some(DeadLetters::new(target, Some(job), self.reporter)))
     }
 
+    /// Makes `copier` drop a transform's tombstone if another producer writes its key from now on.
+    pub fn spare_overwritten_keys(&self, copier: &mut Copier<'a>) -> Result<(), ClientError> {
+        let existing = self.existing_target.as_ref();
+        copier.overwrites = Some(Overwrites::new(self.to, self.params.to, existing)?);
+        Ok(())
+    }
+
     /// Returns those of the target's transactional producers that were runs of this copy. Only a
     /// copy with a filter can tell, between [`CopyPlan::copier`] and [`CopyPlan::start`].
     pub fn own_producers(&mut self, mut found: BTreeSet<i64>) -> Result<BTreeSet<i64>, ToolError> {
@@ -403,7 +411,16 @@ impl<'a> CopyPlan<'a> {
         saved: &Saved,
         mut target_count: usize,
     ) -> Result<(), ResumeError> {
-        let CopyParams { from, to, follows, .. } = self.params;
+        let CopyParams { from, to, follows, appends, names_partitioner, .. } = self.params;
+        // A run that was refused at its first record has a checkpoint, but has decided nothing.
+        let has_kept = decode_all(&saved.checkpoints, from).any(|it| it.end_min.is_some());
+        if appends && names_partitioner && !has_kept && saved.keeps_partitions(from) != Some(false)
+        {
+            let mut target = self.target(false);
+            if target.may_be_compacted()? {
+                return Ok(copier.add_route(from, target, false)?);
+            }
+        }
         let source_count = self.source.partitions.len();
         // Every run commits an offset for each source partition.
         let earlier_count = saved.checkpoints.keys().filter(|tp| tp.topic == *from).count();

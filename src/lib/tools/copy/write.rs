@@ -6,8 +6,9 @@ use std::ops::ControlFlow;
 
 use super::dead_letters::DeadLetters;
 use super::delivery::{REPARTITIONED, send};
+use super::overwrites::Overwrites;
 use super::routes::Route;
-use super::{Copier, Transform, Transformed, source_truncated};
+use super::{Copier, CopierParams, Transform, Transformed, source_truncated};
 use crate::client::{
     ClientError, CompressedRecords, Compression, ConsumerRecord, Fetched, FetchedBatch, Header,
     NO_TIMESTAMP, NewRecord,
@@ -45,6 +46,7 @@ struct FetchWriter<'c, 'a> {
     route: &'c mut Route<'a>,
     job: &'c mut Job<'a>,
     dead_letters: Option<&'c mut DeadLetters<'a>>,
+    overwrites: Option<(&'c mut Overwrites, CopierParams<'a>)>,
 }
 
 /// A record that has passed the guards of its target.
@@ -86,7 +88,12 @@ impl Copier<'_> {
         let Some(route) = self.routes.writable(&tp.topic) else { return Ok(()) };
         let target = route.target.name().clone();
         let dead_letters = self.dead_letters.as_mut();
-        let mut writer = FetchWriter { fetched, end, route, job: &mut self.job, dead_letters };
+        if let Some(overwrites) = &mut self.overwrites {
+            overwrites.on_fetch(&self.job);
+        }
+        let overwrites = self.overwrites.as_mut().zip(Some(self.params));
+        let mut writer =
+            FetchWriter { fetched, end, route, job: &mut self.job, dead_letters, overwrites };
         let failure = match writer.write_all(transform) {
             Ok(()) | Err(Stop::End) => None,
             Err(Stop::Refused(offset, error)) => self.on_refused(tp, offset, error),
@@ -127,7 +134,8 @@ pub(in crate::tools) fn write_fetched<'a>(
     transform: Option<&mut (dyn Transform + '_)>,
 ) -> Result<(), ToolError> {
     let end = fetched.next_offset();
-    match (FetchWriter { fetched, end, route, job, dead_letters: None }).write_all(transform) {
+    let mut writer = FetchWriter { fetched, end, route, job, dead_letters: None, overwrites: None };
+    match writer.write_all(transform) {
         Ok(()) | Err(Stop::End) => Ok(()),
         Err(Stop::Refused(_, error) | Stop::Failed(error)) => Err(error),
         Err(Stop::Corrupt(error)) => Err(error.into()),
@@ -314,6 +322,12 @@ impl FetchWriter<'_, '_> {
             }
         }
         for new in &admitted {
+            if let NewRecord { key: Some(key), value: None, .. } = new.record
+                && let Some((overwrites, params)) = &mut self.overwrites
+                && overwrites.contains(key, self.job, *params).map_err(Stop::Failed)?
+            {
+                continue;
+            }
             self.push(new, source)?;
         }
         Ok(())

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -924,6 +925,7 @@ impl Sender {
     }
 
     fn adopt_identity(&mut self, identity: Identity) {
+        self.accumulator.producer_id.store(identity.id, Ordering::Release);
         self.identity = IdentityState::Valid(identity);
         for send_state in self.partitions.values_mut() {
             send_state.renew(identity);

@@ -170,15 +170,10 @@ impl KeyPlacement {
         if !self.checks_partitions || count < 2 || kept.get().unsigned_abs() as usize >= count {
             return Ok(());
         }
-        let is_copy = self.is_copy;
+        let flag = if self.is_copy { "-X partitioner=" } else { "--partitioner " };
         let stored = self.stored(topic)?;
         if !stored.is_empty() {
-            return match check_against(stored, topic, (key, kept), number, count) {
-                Err(error) if is_copy => {
-                    Err(error.hint("copy into an empty topic, or copy anyway with --allow-loss"))
-                }
-                checked => checked,
-            };
+            return check_against(stored, topic, (key, kept), (number, count), flag);
         }
 
         let had_partitioner = !self.dump_partitioners.is_empty();
@@ -274,13 +269,14 @@ impl KeyPlacement {
     }
 }
 
-/// Fails if the `stored` keys show that this one belongs in another partition than `kept`.
+/// Fails if the `stored` keys show that this one belongs in another partition than `kept`. `flag`
+/// precedes the name of a partitioner in the hint.
 fn check_against(
     stored: &KeySample,
     topic: &Topic<'_>,
     (key, kept): (&[u8], PartitionIndex),
-    number: u64,
-    count: usize,
+    (number, count): (u64, usize),
+    flag: &str,
 ) -> Result<(), ToolError> {
     if stored.partitioners.iter().any(|partitioner| fits(*partitioner, (key, kept), count)) {
         return Ok(());
@@ -295,7 +291,7 @@ fn check_against(
         mismatch(topic, number, kept, right)
     );
     let by_key = recognised.map_or(String::new(), |partitioner| {
-        format!("partition by key with --partitioner {}, ", partitioner.name())
+        format!("partition by key with {flag}{}, ", partitioner.name())
     });
     let hint = format!("{by_key}use an empty topic, or write it anyway with --allow-loss");
     Err(ToolError::new(ToolErrorKind::WrongPartition, message).hint(hint))

@@ -5,21 +5,26 @@
 //! the user did not select, and with `--append` delete records that the copy did not write.
 
 use std::collections::{HashMap, HashSet};
-use std::hash::BuildHasher as _;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use anyhow::Context as _;
+use klog::client::{ClientError, ErrorCode, Isolation, TopicInfo};
 use klog::internal::records::offset_expr::OffsetRange;
-use klog::internal::records::record::{InputRecord, RecordView};
+use klog::internal::records::record::{BatchMetadata, HeaderView, InputRecord, RecordView};
 use klog::internal::registry::serdes::RecordPart;
 use klog::internal::tools::admin::topic_config::policy_of;
+use klog::internal::tools::copy::Copier;
 use klog::internal::tools::copy::resume::CopyPlan;
 use klog::internal::tools::read::blocking::read_records;
 use klog::internal::tools::read::pipeline::{Map, PipelineError, Worker};
 use klog::internal::tools::read::snapshot;
+use klog::internal::tools::read::source::Ranges;
+use klog::internal::tools::{Silent, ToolError, ToolErrorKind};
 
 use super::args::CopyArgs;
 use super::clusters::Clusters;
 use crate::cmd::topic::filter::Filter;
+use crate::output::report::count_of;
 use crate::session::Session;
 
 /// Decides which of the records that the filters drop delete a key in the target.
@@ -33,6 +38,7 @@ pub struct Deletions {
     keys: HashMap<u64, CopiedKey>,
     /// With `edits_keys`, the hashes of the source keys that this run has copied.
     sources: HashSet<u64>,
+    /// Whether an earlier run has copied some of the keys.
     resumes: bool,
 }
 
@@ -45,11 +51,18 @@ struct CopiedKey {
     deleted_at: Option<i64>,
 }
 
+/// The last record of a key that has a value in the target before the run.
+struct StoredKey {
+    producer_id: i64,
+    is_transactional: bool,
+    fingerprint: u64,
+}
+
 impl Deletions {
     /// Returns `None` if the filters alone decide. Earlier runs must have been fenced.
-    pub fn new(
+    pub fn new<'a>(
         filter: &Filter,
-        plan: &mut CopyPlan<'_>,
+        (plan, copier): (&mut CopyPlan<'a>, &mut Copier<'a>),
         clusters: &Clusters,
         args: &CopyArgs,
     ) -> anyhow::Result<Option<Deletions>> {
@@ -75,18 +88,26 @@ impl Deletions {
             sources: HashSet::new(),
             resumes: plan.resumes,
         };
-        let has_records = plan.existing_target.is_some() && !plan.has_empty_target;
+        plan.spare_overwritten_keys(copier)?;
+        let target = clusters.target();
+        let context = format!("cannot read the keys that '{}' already has", args.to);
         if plan.resumes {
-            let context = format!("cannot read the keys that '{}' already has", args.to);
-            let writers = deletions.read_writers(clusters.target(), args).context(context)?;
-            let own = plan.own_producers(writers.values().copied().collect())?;
-            let copied = writers.into_iter().filter(|(_, writer)| own.contains(writer));
-            deletions.keys.extend(copied.map(|(hash, _)| (hash, CopiedKey::default())));
-        } else if is_compacted && args.txn.is_none() && has_records {
-            clusters.source.out.warn(
-                "keys from an earlier run may stay in the target after they stop matching; only a \
-                 copy with --txn knows which keys it has written",
-            );
+            let tps = target.partitions(&args.to, None)?;
+            let all = OffsetRange { from: None, to: None };
+            let timeout = args.safety.wait.timeout();
+            let ranges = snapshot::ranges(target.endpoint(), &tps, all, timeout, &target.out);
+            let stored = ranges.and_then(|ranges| deletions.read_keys(target, ranges));
+            let mut stored = stored.context(context)?;
+            stored.retain(|_, key| key.is_transactional);
+            let own = plan.own_producers(stored.values().map(|key| key.producer_id).collect())?;
+            stored.retain(|_, key| own.contains(&key.producer_id));
+            deletions.keys.extend(stored.into_keys().map(|hash| (hash, CopiedKey::default())));
+        } else if let Some(existing) = &plan.existing_target
+            && is_compacted
+            && args.txn.is_none()
+            && !plan.has_empty_target
+        {
+            deletions.adopt_keys(filter, (&*plan, existing), clusters, args)?;
         }
         Ok(Some(deletions))
     }
@@ -157,27 +178,118 @@ impl Deletions {
         self.keys.hasher().hash_one(record.key) as u32
     }
 
-    /// Returns the producer id for the hash of each key that a transaction has last given a value.
-    fn read_writers(&self, target: &Session, args: &CopyArgs) -> anyhow::Result<HashMap<u64, i64>> {
-        let tps = target.partitions(&args.to, None)?;
-        let endpoint = target.endpoint();
-        let all = OffsetRange { from: None, to: None };
-        let timeout = args.safety.wait.timeout();
-        let ranges = snapshot::ranges(endpoint, &tps, all, timeout, &target.out)?;
-        let isolation = target.client.config().consumer.isolation;
-        let mut writers = HashMap::new();
-        read_records(endpoint, ranges, isolation, &target.out, &mut |_, record| {
-            let hash = self.keys.hasher().hash_one(record.key.unwrap_or_default());
-            match (record.value, record.batch.producer) {
-                (Some(_), Some((id, _))) if record.batch.transactional => {
-                    writers.insert(hash, id.get())
+    /// Takes over the keys of earlier runs that have stored no progress. Such a run is a producer
+    /// that has written a selected record of the source, and no dropped one. Fails if one of its
+    /// keys is outdated, and no record of this run would delete it.
+    fn adopt_keys(
+        &mut self,
+        filter: &Filter,
+        (plan, existing): (&CopyPlan<'_>, &TopicInfo),
+        clusters: &Clusters,
+        args: &CopyArgs,
+    ) -> Result<(), ToolError> {
+        let isolation = Isolation::ReadCommitted;
+        let target = clusters.target();
+        let read = self.read_keys(target, target.endpoint().stored_ranges(existing, isolation)?);
+        let code =
+            read.as_ref().err().and_then(ToolError::client_error).and_then(ClientError::code);
+        if code == Some(ErrorCode::TopicAuthorizationFailed) {
+            return Ok(());
+        }
+        let stored = read?;
+
+        let copied = plan.ranges()?;
+        let source = clusters.source.endpoint();
+        let all = source.stored_ranges(&plan.source, isolation)?;
+        let mut worker = filter.pipeline.worker();
+        let mut is_earlier_run = HashMap::new();
+        // Whether each key's last record in the source has a selected value, and is past the start.
+        let mut last = HashMap::new();
+        read_records(source, all, isolation, &Silent, &mut |fetched, record| {
+            let headers = HeaderView::all(record);
+            let view = RecordView::of(fetched, record, &headers);
+            let is_reached = copied.get(fetched.tp()).is_some_and(|it| record.offset >= it.start);
+            let mut results = worker.map(&view).unwrap_or_default();
+            let is_selected = !results.is_empty();
+            if !is_selected && self.edits_keys {
+                results = self.worker.map(&view).unwrap_or_default();
+            } else if !is_selected {
+                results.push(Map::unchanged(&view));
+            }
+            for result in results {
+                let hash = self.keys.hasher().hash_one(result.key.as_deref().unwrap_or_default());
+                let Some(key) = stored.get(&hash) else { continue };
+                let value = result.value.as_deref();
+                let timestamp = result.timestamp.unwrap_or(view.timestamp);
+                if key.fingerprint == fingerprint(timestamp, value) {
+                    *is_earlier_run.entry(key.producer_id).or_insert(true) &= is_selected;
                 }
-                _ => writers.remove(&hash),
+                last.insert(hash, (is_selected && value.is_some(), is_reached));
+            }
+            Ok(())
+        })?;
+
+        let mut outdated_count = 0_u64;
+        for (hash, key) in stored {
+            if is_earlier_run.get(&key.producer_id) != Some(&true) {
+                continue;
+            }
+            match last.get(&hash) {
+                // This run copies it again.
+                Some((true, true)) => continue,
+                Some((false, false)) | None => outdated_count += 1,
+                Some(_) => self.resumes = true,
+            }
+            self.keys.insert(hash, CopiedKey::default());
+        }
+        if outdated_count == 0 || args.safety.allow_loss {
+            return Ok(());
+        }
+        let message = format!(
+            "an earlier copy has left {} in '{}' that the source no longer has with a matching \
+             value, and this run would not delete",
+            count_of(outdated_count, "key"),
+            args.to
+        );
+        let hint = "copy into a new topic, with --txn so that later runs resume, or accept \
+             outdated keys with --allow-loss";
+        Err(ToolError { kind: ToolErrorKind::LossyTarget, message, hint: Some(hint.to_owned()) })
+    }
+
+    /// Returns the keys that have a value, by their hashes.
+    fn read_keys(
+        &self,
+        target: &Session,
+        ranges: Ranges,
+    ) -> Result<HashMap<u64, StoredKey>, ToolError> {
+        let isolation = target.client.config().consumer.isolation;
+        let mut keys = HashMap::new();
+        read_records(target.endpoint(), ranges, isolation, &target.out, &mut |_, record| {
+            let Some(key) = record.key else { return Ok(()) };
+            let hash = self.keys.hasher().hash_one(key);
+            let batch = BatchMetadata::of(record);
+            let stored = StoredKey {
+                producer_id: batch.producer_id,
+                is_transactional: batch.transactional,
+                fingerprint: fingerprint(record.timestamp.map_or(-1, |time| time.0), record.value),
+            };
+            match record.value {
+                Some(_) => keys.insert(hash, stored),
+                None => keys.remove(&hash),
             };
             Ok(())
         })?;
-        Ok(writers)
+        Ok(keys)
     }
+}
+
+/// Hashes what a copy keeps of a record. It may replace a schema id.
+fn fingerprint(timestamp: i64, value: Option<&[u8]>) -> u64 {
+    let payload = match value {
+        Some([0, _, _, _, _, payload @ ..]) => Some(payload),
+        other => other,
+    };
+    BuildHasherDefault::<DefaultHasher>::default().hash_one((timestamp, payload))
 }
 
 /// Returns whether a topic is compacted, or `None` if the broker refuses to say.

@@ -11,7 +11,7 @@ mod transform;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use klog::client::{ClientError, ErrorCode};
+use klog::client::{ClientError, ErrorCode, TopicInfo};
 use klog::internal::tools::copy::resume::{CopyParams, CopyPlan, ResumeError};
 use klog::internal::tools::copy::{Copier, CopyOutcome, Transform};
 use klog::internal::tools::read::pipeline::{Map, OnError};
@@ -107,18 +107,7 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     let registries = Registries::find(&args, ctx, target_ctx.as_ref())?;
 
     let clusters = Clusters::connect(&args, ctx, target_ctx.as_ref())?;
-    let timeout = if args.follow && !out.dry_run { Duration::MAX } else { Duration::ZERO };
-    let source = clusters.source.await_topic(timeout, |has_waited| {
-        if has_waited {
-            args.service.serve_early(out)?;
-            // All records of the new topic are newer than the start.
-            filter.range.from.take_if(|start| start.counts_from_end());
-        }
-        Ok(clusters.source.block_on(clusters.source.client.refresh_topic(&from, false))?)
-    });
-    let source = source.map_err(|error| clusters.source_error(error))?;
-    pipeline::narrow(&mut filter.pipeline, &clusters.source, from.as_str())?;
-    let params = CopyParams {
+    let mut params = CopyParams {
         from: &from,
         to: &to,
         txn: args.txn.as_deref(),
@@ -138,13 +127,27 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         schema_ids: registries.schema_ids,
         timeout: args.safety.wait.timeout(),
     };
-    let source = (clusters.source.endpoint(), source);
-    let mut plan =
-        CopyPlan::new(source, clusters.target().endpoint(), params, &out).map_err(explain)?;
+    let find = || clusters.source.block_on(clusters.source.client.refresh_topic(&from, false));
+    let source = match find() {
+        Err(ClientError::UnknownTopic { .. }) if args.follow && !out.dry_run => {
+            // A mistake in the other topics must not stay hidden during the wait.
+            let name = from.clone();
+            let awaited = TopicInfo { name, id: None, internal: false, partitions: Vec::new() };
+            plan_copy(awaited, params, &clusters, &args)?;
+            args.service.serve_early(out)?;
+            // All records of the new topic are newer than the start.
+            filter.range.from.take_if(|start| start.counts_from_end());
+            params.range = filter.range;
+            clusters.source.await_topic(Duration::MAX, |_| Ok(find()?))
+        }
+        found => found.map_err(anyhow::Error::from),
+    };
+    let source = source.map_err(|error| clusters.source_error(error))?;
+    pipeline::narrow(&mut filter.pipeline, &clusters.source, from.as_str())?;
+    let mut plan = plan_copy(source, params, &clusters, &args)?;
     if let Some(existing) = &plan.existing_target {
-        target::check_existing(&clusters, &args, &plan, existing)?;
+        target::check_contents(&clusters, &args, &plan, existing)?;
     }
-    plan.dead_letter_target().map_err(|error| clusters.source_error(error.into()))?;
     plan.wait_for_source().map_err(|error| clusters.source_error(error.into()))?;
 
     fields::check(&plan, &filter, &clusters.source)?;
@@ -174,6 +177,23 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
     })
 }
 
+/// Makes the plan, and the checks that need only the name of the source.
+fn plan_copy<'a>(
+    source: TopicInfo,
+    params: CopyParams<'a>,
+    clusters: &'a Clusters,
+    args: &CopyArgs,
+) -> anyhow::Result<CopyPlan<'a>> {
+    let source = (clusters.source.endpoint(), source);
+    let plan = CopyPlan::new(source, clusters.target().endpoint(), params, &clusters.source.out);
+    let plan = plan.map_err(explain)?;
+    if let Some(existing) = &plan.existing_target {
+        target::check_existing(clusters, args, &plan, existing)?;
+    }
+    plan.dead_letter_target().map_err(|error| clusters.source_error(error.into()))?;
+    Ok(plan)
+}
+
 /// Fences earlier runs, and creates the target. Returns the copier and its number of offsets.
 fn start<'a>(
     plan: &mut CopyPlan<'a>,
@@ -193,7 +213,7 @@ fn start<'a>(
     let mut copier = plan.copier(replicas, &shutdown)?;
     let mut has_deletions = false;
     if let Some(transform) = transform {
-        transform.deletions = Deletions::new(filter, plan, clusters, args)?;
+        transform.deletions = Deletions::new(filter, (&mut *plan, &mut copier), clusters, args)?;
         has_deletions = transform.deletions.is_some();
     }
     let target = match new_target {

@@ -118,7 +118,6 @@ pub fn check_existing(
     plan: &CopyPlan<'_>,
     existing: &TopicInfo,
 ) -> anyhow::Result<()> {
-    let from = &plan.source.name;
     let to = &existing.name;
     if !args.append && !plan.resumes && !is_reused(args, plan) {
         let failure = Failure::failed(
@@ -153,7 +152,17 @@ pub fn check_existing(
             return Err(failure.hint(hint).into());
         }
     }
+    Ok(())
+}
 
+/// Fails if an existing target would not keep the source's records as they are.
+pub fn check_contents(
+    clusters: &Clusters,
+    args: &CopyArgs,
+    plan: &CopyPlan<'_>,
+    existing: &TopicInfo,
+) -> anyhow::Result<()> {
+    let from = &plan.source.name;
     if !args.no_records {
         let hint = "add the schemas with 'klog schema register' instead, which assigns unused ids";
         let source = clusters.source.endpoint();
