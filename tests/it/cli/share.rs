@@ -101,9 +101,10 @@ fn no_fetch_waits_before_a_proven_end() {
     let proxy = ProxiedNode::start();
     ok_words(&proxy.node, "topic create t -p 1", "");
     let waits = proxy.record(|it: ShareFetchRequest| it.max_wait_ms);
-    for (input, flags) in [("1\n", ""), ("", ""), ("2\n3\n", " --exec cat")] {
+    for (input, flags) in [("1\n", "-e"), ("", "-e"), ("2\n3\n", "-e --exec cat"), ("4\n", "-c 1")]
+    {
         ok_words(&proxy.node, "produce t", input);
-        assert_eq!(ok_words(&proxy.node, &format!("consume t --share g -e{flags}"), ""), input);
+        assert_eq!(ok_words(&proxy.node, &format!("consume t --share g {flags}"), ""), input);
         let waits = Vec::from_iter(waits.try_iter());
         assert!(!waits.is_empty() && waits.iter().all(|ms| *ms == 0), "{input:?}: {waits:?}");
     }

@@ -45,8 +45,9 @@ pub struct Queue<'a> {
     received: u64,
     /// Whether `-e` or `--timeout` has ended the run.
     is_finished: bool,
-    /// Whether a poll waits for new records. With `-e`, it does so only after a poll has found
-    /// none, because a waiting fetch delays the acknowledgements and the close.
+    /// Whether a poll waits for new records. The first does not, or it would wait at each empty
+    /// leader in turn. With `-e`, a poll waits only after one has found nothing, because a waiting
+    /// fetch delays the acknowledgements and the close.
     waits_for_records: bool,
     last_activity: Instant,
     /// When the consumer first had nothing to do after its last records.
@@ -84,7 +85,7 @@ impl<'a> Queue<'a> {
             options,
             received: 0,
             is_finished: false,
-            waits_for_records: !options.exit,
+            waits_for_records: false,
             last_activity: Instant::now(),
             idle_since: None,
             next_lag_check: Instant::now(),
@@ -216,12 +217,15 @@ impl<'a> Queue<'a> {
         self.failing_since = None;
     }
 
-    /// Ends the run if the group's offsets show that it has no records but the `printed` ones,
+    /// Applies `-e` if the group's offsets show that it has no records but the `printed` ones,
     /// which the caller accepts before the close. Call it after [`Self::is_caught_up`].
     pub async fn check_drained(
         &mut self,
         printed: &[(&TopicPartition, ShareDelivery)],
     ) -> anyhow::Result<()> {
+        if !self.options.exit {
+            return Ok(());
+        }
         let locked = printed.iter().filter(|(_, delivery)| self.consumer.is_locked(delivery));
         let locked = BTreeSet::from_iter(locked.map(|(tp, delivery)| (*tp, delivery.offset())));
         let remaining = self.remaining(Duration::ZERO, &locked);
