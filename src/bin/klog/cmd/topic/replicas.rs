@@ -22,7 +22,8 @@ use crate::session::Session;
 
 /// How long a finished reassignment may take to appear in the metadata.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(200);
 /// The hint for a reassignment that the command stopped waiting for.
 const STILL_RUNNING_HINT: &str =
     "the reassignment continues; check it with 'klog topic replicas' or revert it with --cancel";
@@ -460,7 +461,7 @@ fn find_diverted<'a>(
         if finished.is_empty() || start_time.elapsed() >= METADATA_TIMEOUT {
             return Ok(finished);
         }
-        session.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
+        pause(session, start_time);
     }
 }
 
@@ -510,8 +511,15 @@ fn wait_for(
             progress.clear();
             return Ok(pending);
         }
-        session.block_on(async { tokio::time::sleep(POLL_INTERVAL).await });
+        pause(session, start_time);
     }
+}
+
+/// Waits for the next poll. Small replicas are copied within milliseconds, so the interval starts
+/// short.
+fn pause(session: &Session, start_time: Instant) {
+    let interval = (start_time.elapsed() / 10).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX);
+    session.block_on(async { tokio::time::sleep(interval).await });
 }
 
 fn timeout_failure(session: &Session, moving: &Reassignment, timeout: Duration) -> Failure {
