@@ -107,6 +107,12 @@ fn consumer_is_healthy_only_while_a_broker_answers() {
     assert_eq!(get(&address, "/health").0, 503);
     drop(release);
     process.expect_stderr("reading again");
+
+    let (_release, released) = std::sync::mpsc::channel::<()>();
+    node.before(ApiKey::Metadata, move |_, _| _ = released.recv());
+    process.expect_stderr("(no response)");
+    assert_eq!(stop(&mut process), Some(0));
+    process.expect_stderr("stopped waiting");
 }
 
 #[test]

@@ -3,16 +3,17 @@
 use std::time::{Duration, Instant};
 
 use klog::client::ClientError;
-use klog::internal::tools::{Reporter as _, Side};
+use klog::internal::tools::{CancellationToken, Reporter as _, Side};
 
 use super::Session;
-use crate::error::{self, Code, Failure, SilentExit};
+use crate::error::{self, Code, FAILED, Failure, SilentExit};
 use crate::output::Output;
 use crate::process::signals;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// A poll that takes longer is an outage. The request itself times out much later.
 const UNANSWERED_MAX: Duration = Duration::from_secs(3);
+const STOPPED: &str = "stopped waiting for the topic";
 
 impl Session {
     /// Calls `find` until it no longer fails for a missing topic, or until `timeout`. Its argument
@@ -25,7 +26,12 @@ impl Session {
         let started = Instant::now();
         let mut is_waiting = false;
         loop {
-            let alarm = is_waiting.then(|| self.runtime.spawn(report_unanswered(self.out)));
+            let mut alarm = None;
+            if is_waiting {
+                let left = timeout.saturating_sub(started.elapsed());
+                let watch = watch_poll(signals::install(self.out)?, left, self.out);
+                alarm = Some(self.runtime.spawn(watch));
+            }
             let found = find(is_waiting);
             if let Some(alarm) = alarm {
                 alarm.abort();
@@ -51,7 +57,7 @@ impl Session {
             let pause = POLL_INTERVAL.min(timeout.saturating_sub(started.elapsed()));
             let sleep = async { tokio::time::sleep(pause).await };
             if self.block_on(shutdown.run_until_cancelled(sleep)).is_none() {
-                self.out.info("stopped waiting for the topic");
+                self.out.info(STOPPED);
                 return Err(SilentExit(0).into());
             }
         }
@@ -65,9 +71,18 @@ impl Session {
     }
 }
 
-async fn report_unanswered(out: Output) {
+/// Reports a poll that hangs. It cannot be interrupted, and no work is pending, so a signal or the
+/// end of the time that is `left` exits the process.
+async fn watch_poll(shutdown: CancellationToken, left: Duration, out: Output) {
     tokio::time::sleep(UNANSWERED_MAX).await;
     let what = "Metadata".to_owned();
     let error = ClientError::Timeout { what, after: UNANSWERED_MAX, setting: "no response" };
     out.outage(Side::Source, &error, "retrying");
+    let left = left.saturating_sub(UNANSWERED_MAX);
+    if tokio::time::timeout(left, shutdown.cancelled()).await.is_ok() {
+        out.info(STOPPED);
+        std::process::exit(0);
+    }
+    out.error(&error::from_client(&error, error.to_string()));
+    std::process::exit(FAILED.into());
 }
