@@ -77,6 +77,8 @@ impl Header {
                 Sample::read(&input[start - comments.last_len..], at_end, sample.delimiter);
             if let Some((comment, first)) = with_last.rows.first().zip(sample.rows.first())
                 && comment.len() == first.len()
+                // An open quote joins the comment with the lines below it.
+                && with_last.spans[0].end <= comments.last_len
             {
                 if sample.starts_with_data() {
                     start -= comments.last_len;
@@ -90,6 +92,10 @@ impl Header {
         let Some(sample) = choose_sample(&samples, at_end, warnings)? else { return Ok(None) };
         let index = sample.header_index();
         let Some(span) = sample.spans.get(index) else {
+            if comments_count > 0 {
+                let skipped = count_of(comments_count, "comment line");
+                warnings.add(&format!("skipped {skipped}, and found no header"));
+            }
             return if sample.has_unclosed_quote {
                 Err("a quote in the header is not closed".to_owned())
             } else {
@@ -463,7 +469,8 @@ impl Sample {
         let has_years = self.has_years(0);
         let mut cells =
             first.iter().enumerate().filter(|(_, cell)| !(has_years && is_number(cell)));
-        !is_json && cells.any(|(index, cell)| has_type(cell) || recurs((index, cell)))
+        let is_typed = |cell: &[u8]| has_type(cell.strip_prefix(b"# ").unwrap_or(cell));
+        !is_json && cells.any(|(index, cell)| is_typed(cell) || recurs((index, cell)))
     }
 
     /// Ranks delimiters by the number of rows as wide as the header, then by that width.
@@ -565,14 +572,18 @@ fn check_header_row(
     warnings: &mut Warnings,
 ) {
     let shown = excerpt(names.join(", ").as_bytes());
+    let mut cells = samples.iter().flat_map(|sample| &sample.rows).flatten();
+    let may_be_comment = row[0].starts_with(b"#") && !cells.any(has_type);
     if index > 0 {
         warnings.add(&format!(
             "skipped {index} title {} above the header '{shown}'",
             if index == 1 { "row" } else { "rows" }
         ));
-    } else if samples.iter().any(|other| {
-        other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())
-    }) {
+    } else if may_be_comment
+        || samples.iter().any(|other| {
+            other.table_start().is_some_and(|at| at > 0 && other.rows[at].len() > row.len())
+        })
+    {
         warnings.add(&format!(
             "the first row, '{shown}', is used as the header; if it is a title, skip it \
              with --skip-lines"

@@ -590,6 +590,7 @@ mod tests {
         let words = [r##"{"#id":"a","name":"ann"}"##, r##"{"#id":"b","name":"bob"}"##];
         check(&csv, "#id,name\na,ann\nb,bob\n", &words);
         check(&csv, "# all our tags\ntag\nred\n", &[r#"{"tag":"red"}"#]);
+        check(&csv, "# a,\"hi\nid,name\n1,\"a\"\n", &[r#"{"id":"1","name":"a"}"#]);
         check(&csv, "# ids\nid\n1\n", &[r#"{"id":"1"}"#]);
         for comment in ["# note", "# by Ann, in May", "# a,b,c"] {
             let input = format!("{comment}\nname,city\nann,rome\n");
@@ -599,6 +600,7 @@ mod tests {
             ("# name,city\nann,rome\nbob,oslo\n", "--allow-ambiguous"),
             ("# host,port\nweb,http\ndb,5432\nmq,5672\n", "--allow-ambiguous"),
             ("# name, city\nann, rome\nbob, oslo\n", "--allow-ambiguous"),
+            ("# id,name\n# 1,old\n2,b\n3,c\n", "--columns"),
             ("# tag\nred\ngreen\n", "--allow-ambiguous"),
             ("#comment,x\nid,name\n1,ann\n", "--skip-lines 1"),
             ("ann,1990,1995\nbob,1985,2019\n", "--columns"),
