@@ -557,7 +557,7 @@ fn transactional_copy_resumes() {
     assert_exit(
         &klog(&node, &["topic", "copy", "source", "another", "--txn", "other", "--append"], b""),
         0,
-        &["copying all of source"],
+        &["starting a new copy of source"],
     );
     ok(&node, &["topic", "delete", "target", "-y"], b"");
     assert_eq!(copy(&["--txn", "copier"])["records"], 15);

@@ -197,6 +197,34 @@ fn repeated_append_without_progress_leaves_no_outdated_key() {
 }
 
 #[test]
+fn first_append_does_not_replace_a_key_with_a_value_that_it_would_delete() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -K =", "moved=2\nback=2\nmoved=1\nback=1\n");
+    ok_words(&node, "topic copy t plain --where .value==1", "");
+    ok_words(&node, "topic copy t once --where .value==1 --txn one", "");
+    ok_words(&node, "produce t -K =", "back=2\n");
+    for (target, flags) in [("plain", ""), ("once", " --txn two")] {
+        ok_words(&node, &format!("topic copy t {target} --where .value==2 --append{flags}"), "");
+        let copied = ok_words(&node, &format!("consume {target} -e -K = -Z"), "");
+        assert_eq!(copied, "moved=1\nback=1\nback=2\nback=NULL\nback=2\n", "{target}");
+    }
+}
+
+#[test]
+fn resumable_copy_takes_over_the_keys_of_a_plain_one() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -K =", "a=1\nb=1\n");
+    ok_words(&node, "topic copy t c --where .value==1", "");
+    let copy = "topic copy t c --where .value==1 --append --txn id -o end";
+    ok_words(&node, copy, "");
+    ok_words(&node, "produce t -K =", "a=2\n");
+    ok_words(&node, copy, "");
+    assert_eq!(ok_words(&node, "consume c -e -K = -Z", ""), "a=1\nb=1\na=NULL\n");
+}
+
+#[test]
 fn copy_deletes_its_own_keys_after_its_transactional_id_has_expired() {
     let data = tempfile::tempdir().unwrap();
     let copy = |id: &str| format!("topic copy t {id} --txn {id} --where .value==1");

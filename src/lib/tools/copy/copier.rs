@@ -47,7 +47,7 @@ pub struct Copier<'a> {
     pub(super) job: Job<'a>,
     pub(super) dead_letters: Option<DeadLetters<'a>>,
     /// Set if the transform's tombstones must spare the keys of other producers.
-    pub(super) overwrites: Option<Overwrites>,
+    pub(super) overwrites: Option<Overwrites<'a>>,
     /// The source partitions that get checkpoints.
     pub(super) assigned: BTreeSet<TopicPartition>,
     /// What has happened in the source. The caller takes what it has handled.

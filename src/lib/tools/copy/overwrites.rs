@@ -5,17 +5,20 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::hash::BuildHasher as _;
 
-use super::CopierParams;
 use crate::client::{ClientError, ErrorCode, Isolation, TopicInfo};
 use crate::tools::offsets::is_unknown_topic;
 use crate::tools::read::blocking::read_records;
 use crate::tools::write::job::Job;
-use crate::tools::{Endpoint, Side, Silent, ToolError};
+use crate::tools::{Endpoint, Reporter, Side, Silent, ToolError};
 use crate::types::backoff::OUTAGE;
 use crate::types::{Offset, TopicName, TopicPartition};
 
 /// Reads the target's new records, but only when a tombstone is about to be written.
-pub(super) struct Overwrites {
+pub(super) struct Overwrites<'a> {
+    to: Endpoint<'a>,
+    /// Whether to outlast an outage of the target.
+    follows: bool,
+    reporter: &'a dyn Reporter,
     target: TopicName,
     read_to: BTreeMap<TopicPartition, Offset>,
     own_producer_ids: BTreeSet<i64>,
@@ -25,16 +28,20 @@ pub(super) struct Overwrites {
     is_current: bool,
 }
 
-impl Overwrites {
+impl<'a> Overwrites<'a> {
     /// Starts at the end of the `existing` target.
     pub fn new(
-        to: Endpoint<'_>,
-        target: &TopicName,
-        existing: Option<&TopicInfo>,
-    ) -> Result<Overwrites, ClientError> {
+        to: Endpoint<'a>,
+        (target, existing): (&TopicName, Option<&TopicInfo>),
+        follows: bool,
+        reporter: &'a dyn Reporter,
+    ) -> Result<Overwrites<'a>, ClientError> {
         let stored = existing.map(|topic| to.stored_ranges(topic, Isolation::ReadUncommitted));
         let stored = stored.transpose()?.unwrap_or_default();
         Ok(Overwrites {
+            to,
+            follows,
+            reporter,
             target: target.clone(),
             read_to: stored.into_iter().map(|(tp, range)| (tp, range.end)).collect(),
             own_producer_ids: BTreeSet::new(),
@@ -49,12 +56,7 @@ impl Overwrites {
     }
 
     /// Returns whether another producer has written the last record of `key` during this run.
-    pub fn contains(
-        &mut self,
-        key: &[u8],
-        job: &Job<'_>,
-        CopierParams { to, follows, reporter, .. }: CopierParams<'_>,
-    ) -> Result<bool, ToolError> {
+    pub fn contains(&mut self, key: &[u8], job: &Job<'_>) -> Result<bool, ToolError> {
         let hash = self.keys.hasher().hash_one(key);
         // The copy may have written a listed key again since the last read.
         if self.is_current && !self.keys.contains(&hash) {
@@ -62,25 +64,26 @@ impl Overwrites {
         }
         job.flush()?;
         self.own_producer_ids.extend(job.producer().id());
-        while let Err(error) = self.read(to) {
+        while let Err(error) = self.read() {
             let Some(cause) = error.client_error() else { return Err(error) };
             if cause.code() == Some(ErrorCode::TopicAuthorizationFailed) {
                 break;
             }
-            if !follows || !cause.is_retriable() || is_unknown_topic(cause) {
+            if !self.follows || !cause.is_retriable() || is_unknown_topic(cause) {
                 return Err(error);
             }
-            reporter.outage(Side::Target, cause, "retrying");
+            self.reporter.outage(Side::Target, cause, "retrying");
             if !job.sleep(OUTAGE) {
                 return Err(error);
             }
         }
-        reporter.recovered(Side::Target);
+        self.reporter.recovered(Side::Target);
         self.is_current = true;
         Ok(self.keys.contains(&hash))
     }
 
-    fn read(&mut self, to: Endpoint<'_>) -> Result<(), ToolError> {
+    fn read(&mut self) -> Result<(), ToolError> {
+        let to = self.to;
         // The copy's own open transaction would hide the records that follow it.
         let isolation = Isolation::ReadUncommitted;
         let topic = to.wait(to.client.topic(&self.target, false))?;

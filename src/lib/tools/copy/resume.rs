@@ -298,9 +298,17 @@ impl<'a> CopyPlan<'a> {
 
     /// Makes `copier` drop a transform's tombstone if another producer writes its key from now on.
     pub fn spare_overwritten_keys(&self, copier: &mut Copier<'a>) -> Result<(), ClientError> {
-        let existing = self.existing_target.as_ref();
-        copier.overwrites = Some(Overwrites::new(self.to, self.params.to, existing)?);
+        let target = (self.params.to, self.existing_target.as_ref());
+        let overwrites = Overwrites::new(self.to, target, self.params.follows, self.reporter)?;
+        copier.overwrites = Some(overwrites);
         Ok(())
+    }
+
+    /// Stores these producers with the progress, if there is any, as earlier runs of this copy.
+    pub fn adopt_producers(&mut self, ids: BTreeSet<i64>) {
+        if let Some(store) = &mut self.store {
+            store.producer_ids.extend(ids.into_iter().filter(|id| *id >= 0));
+        }
     }
 
     /// Returns those of the target's transactional producers that were runs of this copy. Only a

@@ -8,7 +8,7 @@ use super::dead_letters::DeadLetters;
 use super::delivery::{REPARTITIONED, send};
 use super::overwrites::Overwrites;
 use super::routes::Route;
-use super::{Copier, CopierParams, Transform, Transformed, source_truncated};
+use super::{Copier, Transform, Transformed, source_truncated};
 use crate::client::{
     ClientError, CompressedRecords, Compression, ConsumerRecord, Fetched, FetchedBatch, Header,
     NO_TIMESTAMP, NewRecord,
@@ -46,7 +46,7 @@ struct FetchWriter<'c, 'a> {
     route: &'c mut Route<'a>,
     job: &'c mut Job<'a>,
     dead_letters: Option<&'c mut DeadLetters<'a>>,
-    overwrites: Option<(&'c mut Overwrites, CopierParams<'a>)>,
+    overwrites: Option<&'c mut Overwrites<'a>>,
 }
 
 /// A record that has passed the guards of its target.
@@ -91,7 +91,7 @@ impl Copier<'_> {
         if let Some(overwrites) = &mut self.overwrites {
             overwrites.on_fetch(&self.job);
         }
-        let overwrites = self.overwrites.as_mut().zip(Some(self.params));
+        let overwrites = self.overwrites.as_mut();
         let mut writer =
             FetchWriter { fetched, end, route, job: &mut self.job, dead_letters, overwrites };
         let failure = match writer.write_all(transform) {
@@ -323,8 +323,8 @@ impl FetchWriter<'_, '_> {
         }
         for new in &admitted {
             if let NewRecord { key: Some(key), value: None, .. } = new.record
-                && let Some((overwrites, params)) = &mut self.overwrites
-                && overwrites.contains(key, self.job, *params).map_err(Stop::Failed)?
+                && let Some(overwrites) = &mut self.overwrites
+                && overwrites.contains(key, self.job).map_err(Stop::Failed)?
             {
                 continue;
             }

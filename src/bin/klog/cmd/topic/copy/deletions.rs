@@ -4,7 +4,7 @@
 //! forever. So it gets a tombstone, but only if the key was copied: the others would reveal keys that
 //! the user did not select, and with `--append` delete records that the copy did not write.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use anyhow::Context as _;
@@ -38,6 +38,9 @@ pub struct Deletions {
     keys: HashMap<u64, CopiedKey>,
     /// With `edits_keys`, the hashes of the source keys that this run has copied.
     sources: HashSet<u64>,
+    /// By the hash of a key that the target had, the partition and offset of the record that ends
+    /// its match. An earlier value would replace another writer's, and then be deleted.
+    superseded: HashMap<u64, (i32, i64)>,
     /// Whether an earlier run has copied some of the keys.
     resumes: bool,
 }
@@ -86,6 +89,7 @@ impl Deletions {
             is_compacted,
             keys: HashMap::new(),
             sources: HashSet::new(),
+            superseded: HashMap::new(),
             resumes: plan.resumes,
         };
         plan.spare_overwritten_keys(copier)?;
@@ -98,18 +102,27 @@ impl Deletions {
             let ranges = snapshot::ranges(target.endpoint(), &tps, all, timeout, &target.out);
             let stored = ranges.and_then(|ranges| deletions.read_keys(target, ranges));
             let mut stored = stored.context(context)?;
-            stored.retain(|_, key| key.is_transactional);
-            let own = plan.own_producers(stored.values().map(|key| key.producer_id).collect())?;
+            let transactional = stored.values().filter(|key| key.is_transactional);
+            let own = plan.own_producers(transactional.map(|key| key.producer_id).collect())?;
             stored.retain(|_, key| own.contains(&key.producer_id));
             deletions.keys.extend(stored.into_keys().map(|hash| (hash, CopiedKey::default())));
         } else if let Some(existing) = &plan.existing_target
             && is_compacted
-            && args.txn.is_none()
             && !plan.has_empty_target
         {
-            deletions.adopt_keys(filter, (&*plan, existing), clusters, args)?;
+            let own = deletions.adopt_keys(filter, (&*plan, existing), clusters, args)?;
+            plan.adopt_producers(own);
         }
         Ok(Some(deletions))
+    }
+
+    /// Returns whether a selected record must be left out, as if compaction had removed it.
+    pub fn is_superseded(&self, record: &RecordView<'_>) -> bool {
+        let Some(key) = record.key.filter(|_| !self.superseded.is_empty()) else { return false };
+        let end = self.superseded.get(&self.keys.hasher().hash_one(key));
+        end.is_some_and(|(partition, offset)| {
+            *partition == record.partition && record.offset < *offset
+        })
     }
 
     /// Notes that the target gets `result` for `record`.
@@ -178,23 +191,23 @@ impl Deletions {
         self.keys.hasher().hash_one(record.key) as u32
     }
 
-    /// Takes over the keys of earlier runs that have stored no progress. Such a run is a producer
-    /// that has written a selected record of the source, and no dropped one. Fails if one of its
-    /// keys is outdated, and no record of this run would delete it.
+    /// Takes over the keys of earlier runs that have stored no progress, and returns their producer
+    /// ids. Such a run has written a selected record of the source, and no dropped one. Fails if
+    /// one of its keys is outdated, and no record of this run would delete it.
     fn adopt_keys(
         &mut self,
         filter: &Filter,
         (plan, existing): (&CopyPlan<'_>, &TopicInfo),
         clusters: &Clusters,
         args: &CopyArgs,
-    ) -> Result<(), ToolError> {
+    ) -> Result<BTreeSet<i64>, ToolError> {
         let isolation = Isolation::ReadCommitted;
         let target = clusters.target();
         let read = self.read_keys(target, target.endpoint().stored_ranges(existing, isolation)?);
         let code =
             read.as_ref().err().and_then(ToolError::client_error).and_then(ClientError::code);
         if code == Some(ErrorCode::TopicAuthorizationFailed) {
-            return Ok(());
+            return Ok(BTreeSet::new());
         }
         let stored = read?;
 
@@ -208,7 +221,8 @@ impl Deletions {
         read_records(source, all, isolation, &Silent, &mut |fetched, record| {
             let headers = HeaderView::all(record);
             let view = RecordView::of(fetched, record, &headers);
-            let is_reached = copied.get(fetched.tp()).is_some_and(|it| record.offset >= it.start);
+            let range = copied.get(fetched.tp());
+            let is_reached = range.is_some_and(|it| record.offset >= it.start);
             let mut results = worker.map(&view).unwrap_or_default();
             let is_selected = !results.is_empty();
             if !is_selected && self.edits_keys {
@@ -225,13 +239,28 @@ impl Deletions {
                     *is_earlier_run.entry(key.producer_id).or_insert(true) &= is_selected;
                 }
                 last.insert(hash, (is_selected && value.is_some(), is_reached));
+                // A map may hide an earlier run, whose keys only these values would delete.
+                let has_map = filter.pipeline.map.is_some();
+                if has_map || !range.is_some_and(|it| it.contains(&record.offset)) {
+                    continue;
+                }
+                let tombstone = RecordView { value: None, ..view };
+                if is_selected {
+                    self.superseded.remove(&hash);
+                } else if (view.value.is_none() || worker.problems().is_empty())
+                    && self.worker.map(&tombstone).is_ok_and(|it| !it.is_empty())
+                {
+                    self.superseded.insert(hash, (view.partition, view.offset));
+                }
             }
             Ok(())
         })?;
 
+        is_earlier_run.retain(|_, is_run| *is_run);
+        let own = BTreeSet::from_iter(is_earlier_run.into_keys());
         let mut outdated_count = 0_u64;
         for (hash, key) in stored {
-            if is_earlier_run.get(&key.producer_id) != Some(&true) {
+            if !own.contains(&key.producer_id) {
                 continue;
             }
             match last.get(&hash) {
@@ -243,7 +272,7 @@ impl Deletions {
             self.keys.insert(hash, CopiedKey::default());
         }
         if outdated_count == 0 || args.safety.allow_loss {
-            return Ok(());
+            return Ok(own);
         }
         let message = format!(
             "an earlier copy has left {} in '{}' that the source no longer has with a matching \

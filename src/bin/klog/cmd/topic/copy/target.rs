@@ -173,7 +173,7 @@ pub fn check_contents(
     }
     if args.txn.is_some() && args.append && !plan.resumes {
         clusters.source.out.info(format!(
-            "copying all of {from}: found no earlier run with this transactional id"
+            "starting a new copy of {from}: found no earlier run with this transactional id"
         ));
     }
     Ok(())
