@@ -58,8 +58,8 @@ impl From<PipelineError> for Failure {
             PipelineErrorKind::UnknownField { hint } => (Code::UnknownField, hint),
             PipelineErrorKind::Unmasked { is_in_key: true } => (
                 Code::NotMasked,
-                "mask the key too, as in '.key |= hmac(env.SALT)'; skipping the record would still \
-                 pass on the tombstone of its key"
+                "mask the key too, as in '.key |= hmac(env.SALT)', or .key.FIELD if it has a \
+                 schema; skipping the record would still pass on the tombstone of its key"
                     .to_owned(),
             ),
             PipelineErrorKind::Unmasked { is_in_key: false } => (

@@ -46,8 +46,11 @@ impl<'a, 'r> Exposure<'a, 'r> {
             return Ok(());
         }
         let is_record = is_record || result.is_record();
-        // The key comes first, because a record that fails for another reason may be skipped.
-        let in_key = [hashed, &self.addresses_in_key(result)].concat();
+        let in_labels = [hashed, &self.addresses_in_labels(result)].concat();
+        // The key comes first, because a record that fails for another reason may be skipped. So may
+        // one whose key has a small number, since two counters meet by chance.
+        let mut in_key = in_labels.clone();
+        in_key.retain(|it| it.len() >= EMBEDDED_BYTES_MIN || it.parse::<u32>().is_err());
         for member in ["key", "key_b64"] {
             let key = result.member(member).unwrap_or_default();
             if self.find_copy(member, &key, &in_key, is_record).is_some() {
@@ -62,31 +65,47 @@ impl<'a, 'r> Exposure<'a, 'r> {
         });
         result.visit_children(&mut |member, part| {
             let member = member.as_deref().unwrap_or_default();
+            let secrets = match member {
+                "key" | "key_b64" | "headers" => &in_labels[..],
+                _ if member == "value" || !is_record => hashed,
+                _ => return,
+            };
             if leak.is_none()
-                && (!is_record || matches!(member, "value" | "headers"))
-                && let Some(place) = self.find_copy(member, &part, hashed, is_record)
+                && let Some(place) = self.find_copy(member, &part, secrets, is_record)
             {
                 leak = Some(format!(
-                    "a value that went through hmac is also in {place}; mask or delete that too"
+                    "a value that went through hmac or del is also in {place}; mask or delete that \
+                     too"
                 ));
             }
         });
         leak.map_or(Ok(()), |message| Err(Exception::Unmasked(message.into())))
     }
 
-    /// Returns the email addresses that the result has lost, but that the record's key has. Any other
-    /// deleted value may be an id, which is meant to stay as the key.
-    fn addresses_in_key(&self, result: &Value<'a>) -> Vec<Text<'a>> {
-        let key = self.input.record().key.unwrap_or_default();
-        let is_kept = |name: &Name, address: &str| {
-            count_values(result, &name.mention.name).contains_key(address)
+    /// Returns the email addresses that the result has lost, but that the record's key or a header
+    /// has. Any other deleted value may be an id, which is meant to stay there.
+    fn addresses_in_labels(&self, result: &Value<'a>) -> Vec<Text<'a>> {
+        let record = self.input.record();
+        let is_in_label = |text: &str| {
+            let mut labels = record.headers.iter().filter_map(|it| it.value).chain(record.key);
+            labels.any(|label| reveals(label, text, false))
         };
         let mut addresses = Vec::new();
         for (name, finding) in &self.findings {
-            for text in finding.values.iter().filter_map(Value::as_str) {
-                if text.contains('@') && reveals(key, text, true) && !is_kept(name, text) {
-                    addresses.push(text.to_owned().into());
-                }
+            let is_kept = |value: &Value<'a>| {
+                let kept = count_values(result, &name.mention.name);
+                text_of(value).is_some_and(|text| kept.contains_key(&text))
+            };
+            for value in &finding.values {
+                value.any_part(None, &mut |_, part| {
+                    let address = part.as_str().filter(|it| it.contains('@') && is_in_label(it));
+                    if let Some(address) = address
+                        && !is_kept(value)
+                    {
+                        addresses.push(Text::from(address.to_owned()));
+                    }
+                    false
+                });
             }
         }
         addresses
@@ -157,7 +176,8 @@ impl<'a, 'r> Exposure<'a, 'r> {
         if hidden.iter().any(stays) {
             let name = as_member(name);
             return Some(format!(
-                "another field {name} has the same value; mask or delete that too"
+                "another field {name} has the same value; mask or delete that too, or remove \
+                 the first with |= empty"
             ));
         }
         let mut earlier = finding.misses.iter().filter(|miss| miss.likeness == Likeness::Earlier);
@@ -202,6 +222,7 @@ impl<'a, 'r> Exposure<'a, 'r> {
             };
             if (member, name) != ("headers", "name") && secrets.iter().any(is_copy) {
                 found = Some(match member {
+                    _ if is_key => "the key".to_owned(),
                     "headers" => "a header".to_owned(),
                     _ if is_plain(name) => format!("the field {}", as_member(name)),
                     _ => "another field".to_owned(),
@@ -305,12 +326,13 @@ fn reveals(field: &[u8], secret: &str, is_key: bool) -> bool {
 fn reveals_ascii(field: &[u8], secret: &str, is_key: bool) -> bool {
     let secret = secret.trim_ascii().as_bytes();
     let is_secret = |part: &[u8]| part.trim_ascii().eq_ignore_ascii_case(secret);
+    let is_telling = secret.len() >= if is_key { 1 } else { SECRET_BYTES_MIN };
     if is_secret(field) {
-        return secret.len() >= if is_key { 1 } else { SECRET_BYTES_MIN };
+        return is_telling;
     }
     if secret.len() < EMBEDDED_BYTES_MIN {
-        let mut values = field.split(|byte| matches!(byte, b'"' | b'=' | b'&'));
-        return secret.len() >= SECRET_BYTES_MIN && values.any(is_secret);
+        let separators: &[u8] = if is_key { b"\"=&:,}" } else { b"\"=&" };
+        return is_telling && field.split(|byte| separators.contains(byte)).any(is_secret);
     }
     // A pseudonym or a longer number has the digits of another by chance, and a longer word the
     // letters.

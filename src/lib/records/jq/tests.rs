@@ -473,6 +473,7 @@ fn only_the_names_that_del_or_hmac_get_are_masked() {
         (r#".value.mail |= (ascii_downcase | hmac("k"))"#, true),
         (r#".value.mail |= ascii_downcase | .value.mail |= hmac("k")"#, true),
         (r#".value.mail = (.value.mail | hmac("k"))"#, true),
+        (r#".value.mail as $m | .value.mail = ($m | hmac("k"))"#, true),
         (r#".value |= {mail: (.mail | hmac("k"))}"#, true),
         (r#"def mask(f): f |= hmac("k"); mask(.value.mail)"#, true),
         (r#"del(.headers[] | select(.name == "mail"))"#, true),
@@ -614,6 +615,37 @@ fn a_mask_learns_which_names_elsewhere_are_other_fields() {
         assert_eq!(run(both), is_other_field);
         assert_eq!(run(r#"{"a":null,"b":{"name":"two"}}"#), is_other_field);
     }
+}
+
+#[test]
+fn only_a_small_number_in_the_key_leaves_a_record_that_may_be_skipped() {
+    let hash = r#".value.a |= hmac("k")"#;
+    let headers = &[HeaderView { name: b"to", value: Some(b"in@header") }];
+    for (code, key, value, is_in_key) in [
+        (hash, "201", r#"{"a":201}"#, Some(false)),
+        (hash, r#"{"id":42}"#, r#"{"a":42}"#, Some(false)),
+        (hash, r#"{"id":421}"#, r#"{"a":42}"#, None),
+        (hash, "4915112345678", r#"{"a":4915112345678}"#, Some(true)),
+        (hash, "user:ann", r#"{"a":"ann"}"#, Some(true)),
+        ("del(.value.a)", "ann@b.c", r#"{"a":{"email":"ann@b.c"}}"#, Some(true)),
+        ("if .value.eu then del(.value.a) end", "ann@b.c", r#"{"a":{"email":"ann@b.c"}}"#, None),
+        ("del(.value.a)", "k", r#"{"a":"in@header"}"#, Some(false)),
+        ("del(.value.a, .headers.to)", "k", r#"{"a":"in@header"}"#, None),
+    ] {
+        let key = Some(key.as_bytes());
+        let record = RecordView { key, headers, ..record(Some(value.as_bytes())) };
+        let error = filter(code).run(&JqInput::new(&record, Embed::Value)).err();
+        let expected = is_in_key.map(|is_in_key| JqErrorKind::Unmasked { is_in_key });
+        assert_eq!(error.map(|error| error.kind), expected, "{code} on {value}");
+    }
+}
+
+#[test]
+fn an_insert_shows_the_fields_of_before() {
+    let insert = br#"{"before":null,"after":{"email":"one"}}"#;
+    assert!(doubts("del(.value.before.email, .value.after.email)", &[insert]).is_empty());
+    assert_eq!(doubts("del(.value.before.mail, .value.after.email)", &[insert]).len(), 1);
+    assert_fails(run("del(.value.before.email)", insert), ".value.after.email is there");
 }
 
 #[test]

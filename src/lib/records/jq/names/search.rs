@@ -78,12 +78,14 @@ impl Name {
         visit_at(&value, &[Step::Descend], &mut vec![Some(name)], &mut |part, path| {
             part.visit_children(&mut |name, value| {
                 let Some(name) = name.filter(|name| is_namesake(wanted, name)) else { return };
-                let is_parent = |after| *name == **wanted && leads_to(parent, after, path);
-                if is_parent("after") {
+                let is_own = |swap| *name == **wanted && leads_to(parent, swap, path);
+                if is_own(None) {
                     return;
                 }
-                let likeness =
-                    if is_parent("before") { Likeness::Earlier } else { Likeness::Elsewhere };
+                // An insert has no `before`, but its `after` shows the fields.
+                finding.is_present |= is_own(Some(["before", "after"]));
+                let is_earlier = is_own(Some(["after", "before"]));
+                let likeness = if is_earlier { Likeness::Earlier } else { Likeness::Elsewhere };
                 let path = [path, &[Some(name)]].concat();
                 finding.misses.push(Miss { path, value, likeness, is_beside_name });
             });
@@ -195,13 +197,12 @@ pub(super) fn visit_at<'a>(
     }
 }
 
-/// Returns whether the steps can lead to the path, with the name `after` in place of a step `after`.
-fn leads_to(steps: &[Step], after: &str, path: &[Option<Text<'_>>]) -> bool {
-    let takes = |(step, name): (&Step, &Option<Text<'_>>)| match step {
-        Step::Name(own) => {
-            name.as_deref() == Some(if own == "after" { after } else { own.as_str() })
-        }
-        Step::Each | Step::Descend | Step::FromJson | Step::Entries => true,
+/// Returns whether the steps can lead to the path, with the second name of `swap` for the first.
+fn leads_to(steps: &[Step], swap: Option<[&str; 2]>, path: &[Option<Text<'_>>]) -> bool {
+    let takes = |(step, name): (&Step, &Option<Text<'_>>)| match (step, swap) {
+        (_, Some([from, to])) if step.is_name(from) => name.as_deref() == Some(to),
+        (Step::Name(own), _) => name.as_deref() == Some(own.as_str()),
+        (Step::Each | Step::Descend | Step::FromJson | Step::Entries, _) => true,
     };
     steps.contains(&Step::Descend)
         || (steps.len() == path.len() && steps.iter().zip(path).all(takes))

@@ -502,8 +502,9 @@ impl<'t> Walk<'t> {
         let mut masked = Vec::from_iter(start..mentions.len());
         masked.retain(|at| mentions[*at].action == Action::Changed && has_no_place(&mentions[*at]));
         for place in &target.places {
-            let last = mentions.iter().rposition(|it| it.is_end_of(&place.steps));
-            masked.extend(last.filter(|at| mentions[*at].action != Action::Assigned));
+            let is_source =
+                |it: &Mention| it.action != Action::Assigned && it.is_end_of(&place.steps);
+            masked.extend(mentions.iter().rposition(is_source));
         }
         for at in &masked {
             mentions[*at].action = Action::Masked;
