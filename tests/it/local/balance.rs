@@ -189,6 +189,22 @@ fn drain_replaces_the_copies_to_a_dead_broker() {
 }
 
 #[test]
+fn drain_names_the_rates_that_a_dead_broker_keeps() {
+    let sandbox = grown(4, "-p 1 -r 2");
+    let run = |words: &str| sandbox.run(words).assert_success();
+    run("config set follower.replication.throttled.rate=777000 --broker 4");
+    run("topic config set t follower.replication.throttled.replicas=0:4");
+    sandbox.cluster("stop 4").assert_success();
+    run("topic replicas t -p 0 --assign 1:4 --no-wait -y");
+    let stderr = run("cluster balance --drain 4 -y").stderr;
+    let advice = stderr.lines().find_map(|line| line.split_once("if it returns, run: klog "));
+    let (_, words) = advice.unwrap_or_else(|| panic!("{stderr}"));
+    sandbox.cluster("start 4").assert_success();
+    run(words);
+    assert!(!run("config get follower.replication.throttled.rate").stdout.contains("777000"));
+}
+
+#[test]
 fn topic_that_is_created_during_a_drain_is_drained_too() {
     let sandbox = Sandbox::with_nodes(2);
     sandbox.run("topic create t --assign 2").assert_success();

@@ -27,6 +27,9 @@ pub struct Throttles {
     standing: BTreeSet<(String, String)>,
     /// The changes that undo the rates of each broker.
     undo: BTreeMap<BrokerId, Vec<AlterConfig>>,
+    /// The brokers that may have the rates of an earlier run, but are down. Only a broker itself
+    /// accepts a change of its configs.
+    down: BTreeSet<BrokerId>,
 }
 
 impl Throttles {
@@ -53,6 +56,9 @@ impl Throttles {
         if !throttles.lists.is_empty() {
             let undo = Vec::from(RATES.map(|key| change(key, AlterOp::Delete)));
             throttles.undo = cluster.brokers.keys().map(|id| (*id, undo.clone())).collect();
+            let partitions = cluster.topics.values().flat_map(|topic| &topic.partitions);
+            let holders = partitions.flat_map(|partition| &partition.replicas).copied();
+            throttles.down = holders.filter(|id| !cluster.brokers.contains_key(id)).collect();
         }
         Ok(throttles)
     }
@@ -127,13 +133,19 @@ impl Throttles {
         admin: &Admin,
         reporter: &dyn Reporter,
     ) -> Result<(), ClientError> {
+        let mut down = self.down;
         for (id, undo) in &self.undo {
             match admin.alter_configs(&ConfigResource::broker(*id), undo, false).await {
-                Err(ClientError::Connect { .. }) => reporter.warn(&format!(
-                    "broker {id} is down and keeps its throttled rates, which apply to no replica"
-                )),
+                Err(ClientError::Connect { .. }) => _ = down.insert(*id),
                 result => result?,
             }
+        }
+        for id in down {
+            reporter.warn(&format!(
+                "broker {id} is down and keeps any throttled rates, which apply to no replica; if \
+                 it returns, run: klog config unset {} --broker {id}",
+                RATES.join(" ")
+            ));
         }
         remove_lists(admin, self.lists).await
     }
