@@ -305,10 +305,14 @@ impl Cluster {
     /// Unregisters a node after [`Cluster::add`] failed or was dropped. Another node that became a
     /// voter along with it remains a voter.
     pub async fn forget(&mut self, id: BrokerId) -> Result<(), ClusterError> {
-        // There is nothing to undo if the node never started, or if it was added successfully.
+        // There is nothing to undo if the node never started.
         let Ok(node) = self.state.node(id) else { return Ok(()) };
-        if node.process.is_none() || node.alive().is_some() {
+        if node.process.is_none() {
             return Ok(());
+        }
+        // The node was added, and only the last step was dropped.
+        if node.alive().is_some() {
+            return self.sync_voters().await;
         }
 
         let unregistering = async {
