@@ -12,6 +12,8 @@ use crate::tools::{Side, Status};
 use crate::types::{Offset, TopicPartition};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The checks take at most a tenth of the time.
+const INTERVAL_PER_CHECK: u32 = 10;
 /// A partition or a coordinator is briefly unavailable whenever its leader changes.
 const FAILING_MAX: Duration = Duration::from_secs(3);
 /// The number of partitions that a notice names.
@@ -26,6 +28,8 @@ pub(super) struct Monitor {
     is_published: bool,
     /// Whether the caller reports the positions, because it queues records.
     has_queue: bool,
+    /// Whether a fetch has published the positions since the last check.
+    has_published_early: bool,
 }
 
 impl<'a> Source<'a> {
@@ -61,13 +65,14 @@ impl<'a> Source<'a> {
         self.consumer.unreachable().or_else(fetch_error)
     }
 
-    pub(super) fn count(&self, fetched: &Fetched) {
+    pub(super) fn count(&mut self, fetched: &Fetched) {
         let Some(status) = self.status() else { return };
         status.records_in.add(fetched.records_count());
         status.bytes_in.add(fetched.bytes_len() as u64);
         // The caller may block on these records before the first check.
         status.reading().positions.entry(fetched.tp().clone()).or_insert(fetched.from_offset());
-        if !status.reading().is_complete {
+        if !self.monitor.has_published_early && !status.reading().is_complete {
+            self.monitor.has_published_early = true;
             self.publish_positions(true);
         }
     }
@@ -77,11 +82,14 @@ impl<'a> Source<'a> {
         if self.monitor.next_check.is_some_and(|at| now < at) {
             return;
         }
-        self.monitor.next_check = Some(now + CHECK_INTERVAL);
+        self.monitor.has_published_early = false;
         self.publish_positions(self.monitor.has_queue);
         if !self.has_end() {
             self.report_outage(now);
         }
+        // A check visits every partition. If it outlasted its interval, each event would start one.
+        self.monitor.next_check =
+            Some(now + CHECK_INTERVAL.max(now.elapsed() * INTERVAL_PER_CHECK));
     }
 
     pub(super) fn status(&self) -> Option<&'a Status> {
