@@ -83,6 +83,9 @@ async fn watch_poll(shutdown: CancellationToken, left: Duration, out: Output) {
         out.info(STOPPED);
         std::process::exit(0);
     }
-    out.error(&error::from_client(&error, error.to_string()));
+    let mut failure = error::from_client(&error, error.to_string());
+    // No property sets this timeout.
+    failure.hint = None;
+    out.error(&failure);
     std::process::exit(FAILED.into());
 }
