@@ -30,7 +30,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         index: 0,
     };
     let input = JqInput::new(&record, Embed::Value);
-    filter.name_check().observe(&input, &mut Vec::new());
+    filter.name_check().clone().observe(&input);
     let _ = filter.selects(&input);
     let _ = filter.run(&input);
     let _ = filter.edit(&input);
