@@ -168,6 +168,7 @@ impl<'a> Restore<'a> {
         };
         self.restore_groups(&targets, &claims, &mut progress, &mut summary)?;
         progress.job.commit()?;
+        progress.job.close()?;
         Ok(summary)
     }
 
