@@ -1,6 +1,6 @@
 //! Compares topic configs and detects changes that could delete records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::client::{
@@ -19,6 +19,8 @@ const DELETION_CONFIGS: [&str; 3] = [CLEANUP_POLICY, "retention.bytes", "retenti
 const COMPACTION_CONFIGS: [&str; 3] =
     ["delete.retention.ms", "max.compaction.lag.ms", "min.compaction.lag.ms"];
 pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
+/// The end of the two configs that list throttled leaders and followers.
+const THROTTLED_REPLICAS: &str = ".replication.throttled.replicas";
 
 /// Topic configs by name.
 pub type Configs = BTreeMap<String, String>;
@@ -52,17 +54,65 @@ pub fn effective_after(entries: &[ConfigEntry], changes: &[AlterConfig]) -> Conf
     configs
 }
 
-/// Returns the topic-level overrides among `all`.
+/// Returns whether a config is a lasting setting of the topic itself.
+///
+/// A list of throttled replicas is not. It names the brokers of one reassignment, whose tool also
+/// removes it. Only `*` is a standing policy.
+pub fn is_override(entry: &ConfigEntry) -> bool {
+    let is_reassignment_throttle =
+        entry.name.ends_with(THROTTLED_REPLICAS) && entry.value.as_deref() != Some("*");
+    entry.source == ConfigSource::Topic && !is_reassignment_throttle
+}
+
+/// Returns the lasting topic-level overrides among `all`.
 pub fn overrides(all: &[ConfigEntry]) -> Configs {
-    let own = all.iter().filter(|entry| entry.source == ConfigSource::Topic);
+    let own = all.iter().filter(|entry| is_override(entry));
     own.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
 }
 
-/// Compares two values of a topic config. Brokers normalize whitespace in lists and the case of
+/// Returns the values that a topic has from its brokers.
+pub fn inherited_values(all: &[ConfigEntry]) -> Configs {
+    let inherited = all.iter().filter(|entry| entry.source != ConfigSource::Topic);
+    inherited.filter_map(|entry| Some((entry.name.clone(), entry.value.clone()?))).collect()
+}
+
+/// Returns the overrides with which a topic keeps the same records on brokers with Kafka's
+/// defaults.
+pub fn portable_overrides(all: &[ConfigEntry]) -> Configs {
+    let mut configs = inherited_values(all);
+    configs.retain(|name, value| {
+        let is_default = kafka_default(name).is_some_and(|it| values_equal(name, &it, value));
+        acts_under(policy_of(all), name) && !is_default
+    });
+    configs.extend(overrides(all));
+    configs
+}
+
+/// Returns the value of a topic config on a broker that sets nothing.
+pub fn kafka_default(name: &str) -> Option<String> {
+    let none = Settings::new();
+    let layers = Layers { node: &none, cluster: &none, fixed: &none };
+    Some(layers.own(crate::config::key(Scope::Topic, name)?, &none)?.to_string())
+}
+
+/// Compares two values of a topic config. Brokers normalize lists, numbers and the case of
 /// booleans.
 pub fn values_equal(name: &str, one: &str, other: &str) -> bool {
     let value = |text| crate::config::check(Scope::Topic, name, text).ok();
-    items(one).eq(items(other)) || value(one).is_some_and(|one| Some(one) == value(other))
+    let is_same_policy =
+        name == CLEANUP_POLICY && BTreeSet::from_iter(items(one)) == items(other).collect();
+    items(one).eq(items(other))
+        || is_same_policy
+        || is_same_number(one.trim(), other.trim())
+        || value(one).is_some_and(|one| Some(one) == value(other))
+}
+
+fn is_same_number(one: &str, other: &str) -> bool {
+    // Large integers that differ can round to the same float.
+    if let (Ok(one), Ok(other)) = (one.parse::<i128>(), other.parse::<i128>()) {
+        return one == other;
+    }
+    one.parse::<f64>().is_ok_and(|one| other.parse() == Ok(one))
 }
 
 /// Returns whether a config affects which records a topic retains.
@@ -268,10 +318,40 @@ mod tests {
         for (name, one, other) in [
             ("preallocate", "False", "false"),
             ("cleanup.policy", "compact, delete", "compact,delete"),
+            ("cleanup.policy", "delete,compact", "compact,delete"),
+            ("min.cleanable.dirty.ratio", "1", "1.0"),
+            ("of.a.vendor", "0.0001", "1.0E-4"),
             ("x", "a", " a"),
         ] {
             assert!(values_equal(name, one, other) && !values_equal(name, one, "true"), "{name}");
         }
+        assert!(!values_equal("flush.ms", "9223372036854775807", "9223372036854775806"));
+    }
+
+    #[test]
+    fn portable_overrides_have_inherited_retention_and_no_throttle_of_a_reassignment() {
+        let entry = |(name, value, source): (&str, &str, ConfigSource)| ConfigEntry {
+            name: name.to_owned(),
+            value: Some(value.to_owned()),
+            source,
+            read_only: false,
+            sensitive: false,
+            synonyms: Vec::new(),
+            documentation: None,
+        };
+        let entries = [
+            ("cleanup.policy", "delete", ConfigSource::StaticBroker),
+            ("delete.retention.ms", "5", ConfigSource::BrokerDefault),
+            ("follower.replication.throttled.replicas", "0:4", ConfigSource::Topic),
+            ("leader.replication.throttled.replicas", "*", ConfigSource::Topic),
+            // Apache Kafka reports this source for `log.retention.hours`.
+            ("retention.ms", "-1", ConfigSource::Default),
+            ("segment.ms", "5", ConfigSource::BrokerDefault),
+        ];
+        assert_eq!(
+            Vec::from_iter(portable_overrides(&entries.map(entry)).into_keys()),
+            ["leader.replication.throttled.replicas", "retention.ms"]
+        );
     }
 
     #[test]

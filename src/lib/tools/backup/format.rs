@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::{ConfigEntry, ConfigSource};
 use crate::registry::archive::Archive;
-use crate::tools::admin::topic_config::{Configs, effective, overrides};
+use crate::tools::admin::topic_config::{Configs, inherited_values, overrides};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
 pub(super) const VERSION: u32 = 1;
@@ -188,10 +188,7 @@ impl From<TopicKey> for String {
 
 impl SavedConfigs {
     pub fn of(entries: &[ConfigEntry]) -> SavedConfigs {
-        let overrides = overrides(entries);
-        let mut inherited = effective(entries);
-        inherited.retain(|name, _| !overrides.contains_key(name));
-        SavedConfigs { overrides, inherited }
+        SavedConfigs { overrides: overrides(entries), inherited: inherited_values(entries) }
     }
 
     pub fn entries(&self) -> Vec<ConfigEntry> {

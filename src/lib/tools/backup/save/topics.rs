@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Saver;
 use crate::client::{Cluster, ErrorCode, Isolation, TopicInfo, Topics, concurrently};
 use crate::records::time::format_time;
+use crate::tools::admin::topic_config::DESCRIBE_TIMEOUT;
 use crate::tools::backup::format::{SavedConfigs, SavedPartition, SavedTopic, TopicKey};
 use crate::tools::copy::partitions_of;
 use crate::tools::log_end::wait_until_readable;
@@ -65,9 +66,30 @@ impl Saver<'_, '_> {
         for topic in topics {
             self.update_topic(topic, logs, truncated.contains(&topic.name));
         }
+        self.update_moving_replicas(topics);
         let unsaved = cluster.topics.keys().filter(|name| self.state.latest(name).is_none());
         self.state.unsaved_topics = Some(unsaved.map(TopicName::to_string).collect());
         Ok(())
+    }
+
+    /// Saves the replication factor that a topic has after its reassignments. Until then, a partition
+    /// lists its old and its new replicas, and not all of them are in sync.
+    fn update_moving_replicas(&mut self, topics: &[TopicInfo]) {
+        let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
+        if partitions.all(|partition| partition.in_sync.len() >= partition.replicas.len()) {
+            return;
+        }
+        // The records must be saved even if the cluster has no controller.
+        let from = self.backup.from;
+        let admin = from.client.admin().within(DESCRIBE_TIMEOUT);
+        let Ok((cluster, _)) = from.wait(admin.after_reassignments()) else { return };
+        for (name, key) in &self.keys {
+            if let Some(replicas) = cluster.topics.get(name).and_then(replicas_of)
+                && let Some(saved) = self.state.topics.get_mut(key)
+            {
+                saved.replicas = replicas;
+            }
+        }
     }
 
     /// Marks the topics that the cluster no longer has. An ACL can hide a topic too.

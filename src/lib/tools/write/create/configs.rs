@@ -1,11 +1,10 @@
 //! Chooses the configs with which a target topic keeps the records of its source as they are.
 
 use crate::client::{AlterOp, Client, ClientError, ConfigEntry, ConfigSource, TopicInfo};
-use crate::config::{Layers, Scope, Settings};
 use crate::tools::admin::retention::{LossCheck, RETENTION_BYTES, RETENTION_MS, compacts, limit};
 use crate::tools::admin::topic_config::{
-    CLEANUP_POLICY, Configs, effective, is_lower_limit, overrides, policy_of, retains_less,
-    value_after, value_in, values_equal,
+    CLEANUP_POLICY, Configs, effective, is_lower_limit, kafka_default, overrides, policy_of,
+    retains_less, value_after, value_in, values_equal,
 };
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
 use crate::types::TopicName;
@@ -201,10 +200,4 @@ pub fn check_key_partitions(
 fn scale(bytes: i64, times: usize, parts: usize) -> i64 {
     let total = u128::from(bytes.unsigned_abs()) * times as u128;
     i64::try_from(total.div_ceil(parts.max(1) as u128)).unwrap_or(i64::MAX)
-}
-
-fn kafka_default(name: &str) -> Option<String> {
-    let none = Settings::new();
-    let layers = Layers { node: &none, cluster: &none, fixed: &none };
-    Some(layers.own(crate::config::key(Scope::Topic, name)?, &none)?.to_string())
 }
