@@ -40,6 +40,14 @@ impl LogFile {
             .map(LogFile::of)
     }
 
+    /// Like [`LogFile::open`], but bypasses the page cache where the file system can. Every read and
+    /// write must use an [`AlignedBuffer`](super::AlignedBuffer) and whole blocks.
+    pub(crate) fn open_direct(path: &Path) -> io::Result<LogFile> {
+        let opened = LogFile::open(path)?;
+        sys::bypass_cache(&opened.file);
+        Ok(opened)
+    }
+
     /// Opens an existing file for reading and writing.
     pub fn open_existing(path: &Path) -> io::Result<LogFile> {
         OpenOptions::new().read(true).write(true).open(path).map(LogFile::of)

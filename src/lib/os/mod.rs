@@ -7,6 +7,7 @@ mod appender;
 mod bind;
 pub(crate) mod bridges;
 mod budget;
+mod direct;
 mod disk;
 mod durable;
 mod file;
@@ -27,6 +28,7 @@ pub use bind::{
     Acceptor, Ipv6LoopbackInUse, bind_ipv6_loopback, bind_listener, is_ipv6_loopback_in_use,
 };
 pub use budget::{BudgetGuard, ClientSocket, DESCRIPTORS, MAPPINGS, ResourceBudget};
+pub(crate) use direct::{AlignedBuffer, BLOCK_BYTES};
 pub use disk::{DirDisk, Disk};
 pub use durable::{
     DiskSpace, LockFile, disk_space, even_if_full, is_disk_failure, is_disk_full, is_out_of_files,

@@ -35,6 +35,7 @@ use nix::sys::statfs::{
 use nix::sys::utsname::uname;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
+use rustix::fs::{AtFlags, OFlags, StatxFlags, fcntl_setfl, statx};
 use rustix::io::{ReadWriteFlags, preadv2, pwritev2, retry_on_intr};
 use rustix::net::connect_unspec;
 use rustix::process::{
@@ -44,6 +45,7 @@ use rustix::process::{
 
 use super::sync_each::sync_each;
 use super::{DirEvent, FileLength, lower_limit};
+use crate::os::BLOCK_BYTES;
 use crate::os::durable::is_unsupported;
 
 /// Whether [`terminate_with_parent`] has an effect.
@@ -112,6 +114,16 @@ pub fn allocate(file: &File, range: Range<u64>, length: FileLength) -> io::Resul
 /// Like [`allocate`], but the C library may fall back to writing each block. Existing data is kept.
 pub fn allocate_or_write(file: &File, range: Range<u64>) -> io::Result<()> {
     Ok(posix_fallocate(file, signed(range.start)?, signed(range.end - range.start)?)?)
+}
+
+/// Turns on `O_DIRECT` if the file system reports that it works with aligned blocks. Kernels before
+/// 6.1 report nothing, and the file then keeps its page cache.
+pub fn bypass_cache(file: &File) {
+    let Ok(stat) = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::DIOALIGN) else { return };
+    let fits = |alignment: u32| BLOCK_BYTES.is_multiple_of(alignment as usize);
+    if fits(stat.stx_dio_mem_align) && fits(stat.stx_dio_offset_align) {
+        let _ = fcntl_setfl(file, OFlags::DIRECT);
+    }
 }
 
 /// Advises the kernel to make a part of a mapping writable now, which saves page faults.

@@ -48,6 +48,8 @@ pub fn allocate_or_write(_: &File, _: Range<u64>) -> io::Result<()> {
     Err(Errno::NOSYS.into())
 }
 
+pub fn bypass_cache(_: &File) {}
+
 pub fn prefault(_: &MmapMut, _: usize) {}
 
 /// Does nothing, because macOS cannot drop a range from the page cache.

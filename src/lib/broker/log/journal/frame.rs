@@ -5,6 +5,10 @@
 //! | Frame | CRC-32C of the rest (4), length of the entries (4), version (1), file number (8), entries |
 //! | Entry | kind (1), length of the topic name (1), topic name, partition (4), offset (8) |
 //! | Rest of a batches entry | end offset (8), topic id (16), length of the batches (4), batches |
+//! | Padding | kind (1), zeros up to the end of the frame |
+//!
+//! Padding ends a frame at a block boundary, so that no write touches a sector of an earlier frame.
+//! Version 0 has none.
 //!
 //! Files are reused, so a frame with another number than the file's first is outdated. Numbers
 //! start at a random value, which keeps the bytes of an old record from passing as a frame.
@@ -14,12 +18,14 @@ use std::ops::Range;
 
 use bytes::{Buf as _, BufMut as _};
 
+use crate::os::AlignedBuffer;
 use crate::types::{Offset, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 pub(super) const HEADER_LEN: usize = 17;
-const VERSION: u8 = 0;
+const VERSION: u8 = 1;
 const BATCHES: u8 = 0;
 const TRUNCATION: u8 = 1;
+const PADDING: u8 = 2;
 /// No run uses this many file numbers.
 const FILES_MAX: u64 = 1 << 28;
 
@@ -27,7 +33,7 @@ const FILES_MAX: u64 = 1 << 28;
 #[derive(Debug)]
 pub(crate) struct JournalFrame {
     /// Space for the header, and the entries.
-    bytes: Vec<u8>,
+    pub(super) bytes: AlignedBuffer,
     pub(super) partitions: Vec<TopicPartition>,
     /// Whether the directory of a partition may not be durable yet.
     pub(super) has_new_directory: bool,
@@ -47,8 +53,10 @@ pub(super) enum Change<'a> {
 }
 
 impl JournalFrame {
-    pub(super) fn new() -> JournalFrame {
-        let bytes = vec![0; HEADER_LEN];
+    /// Creates an empty frame in the memory of `bytes`.
+    pub(super) fn new(mut bytes: AlignedBuffer) -> JournalFrame {
+        bytes.truncate(0);
+        bytes.extend_by(HEADER_LEN);
         JournalFrame { bytes, partitions: Vec::new(), has_new_directory: false }
     }
 
@@ -73,12 +81,10 @@ impl JournalFrame {
     ) -> io::Result<()> {
         let entry_at = self.bytes.len();
         self.begin_entry(BATCHES, tp, offsets.start);
-        self.bytes.put_i64(offsets.end.get());
-        self.bytes.put_slice(&topic_id.to_bytes());
-        self.bytes.put_u32(bytes_len);
-        let batches_at = self.bytes.len();
-        self.bytes.resize(batches_at + bytes_len as usize, 0);
-        if let Err(error) = read(&mut self.bytes[batches_at..]) {
+        self.bytes.push(&offsets.end.get().to_be_bytes());
+        self.bytes.push(&topic_id.to_bytes());
+        self.bytes.push(&bytes_len.to_be_bytes());
+        if let Err(error) = read(self.bytes.extend_by(bytes_len as usize)) {
             self.bytes.truncate(entry_at);
             return Err(error);
         }
@@ -92,11 +98,20 @@ impl JournalFrame {
 
     fn begin_entry(&mut self, kind: u8, tp: &TopicPartition, offset: Offset) {
         let name = tp.topic.as_str();
-        self.bytes.put_u8(kind);
-        self.bytes.put_u8(u8::try_from(name.len()).expect("a topic name has at most 249 bytes"));
-        self.bytes.put_slice(name.as_bytes());
-        self.bytes.put_i32(tp.partition.get());
-        self.bytes.put_i64(offset.get());
+        let name_len = u8::try_from(name.len()).expect("a topic name has at most 249 bytes");
+        self.bytes.push(&[kind, name_len]);
+        self.bytes.push(name.as_bytes());
+        self.bytes.push(&tp.partition.get().to_be_bytes());
+        self.bytes.push(&offset.get().to_be_bytes());
+    }
+
+    /// Ends the frame at a multiple of `block_bytes`.
+    pub(super) fn pad(&mut self, block_bytes: usize) {
+        let padding_len = self.bytes.len().next_multiple_of(block_bytes) - self.bytes.len();
+        if let Some((kind, zeros)) = self.bytes.extend_by(padding_len).split_first_mut() {
+            *kind = PADDING;
+            zeros.fill(0);
+        }
     }
 
     /// Completes the header for the file with this number, and returns the frame's bytes.
@@ -138,11 +153,11 @@ pub(super) fn read_frames(file: &[u8], first_number: Option<u64>) -> io::Result<
         }
         position = at + HEADER_LEN + frame.entries.len();
         let unknown = || io::Error::other("the journal was written by a later version of klog");
-        if frame.version != VERSION {
+        if frame.version > VERSION {
             return Err(unknown());
         }
         let mut encoded = frame.entries;
-        while !encoded.is_empty() {
+        while encoded.first().is_some_and(|kind| *kind != PADDING) {
             entries.push(take_entry(&mut encoded).ok_or_else(unknown)?);
         }
     }

@@ -23,7 +23,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use crate::host;
 #[cfg(test)]
 use crate::host::simulated::probes::PlantedBug;
-use crate::os::{LogFile, disk_space, is_disk_full, is_out_of_files, replace_file, sync_dir};
+use crate::os::{
+    AlignedBuffer, BLOCK_BYTES, LogFile, disk_space, is_disk_full, is_out_of_files, replace_file,
+    sync_dir,
+};
 use crate::types::files::{JOURNAL_MARKER, JOURNALS};
 use crate::types::{Offset, TopicPartition};
 
@@ -39,14 +42,18 @@ const DISK_PARTS: u64 = 128;
 /// A file grows by zeros, at most this many at a time. A sync of blocks that were written before
 /// needs no commit of the file system's own journal.
 const GROWTH_BYTES_MAX: u64 = 1 << 20;
-/// The space that stays free for truncations, which must work on a full disk.
-const RESERVED_BYTES: u64 = 32 << 10;
+/// The least space that stays free for truncations, which must work on a full disk.
+const RESERVED_BYTES_MIN: u64 = 32 << 10;
 
 /// The journal of one data directory. Its files are created when they are needed.
 #[derive(Debug)]
 pub(crate) struct Journal {
     dir: PathBuf,
     file_bytes_max: u64,
+    /// Frames start and end at multiples of this.
+    block_bytes: usize,
+    /// The memory of the last frame, which the next one reuses.
+    spare: Mutex<AlignedBuffer>,
     /// Held while a file is written and synced.
     files: Mutex<Files>,
     /// The partitions that were truncated since the open frame began. `None` without such a frame.
@@ -105,7 +112,7 @@ impl From<io::Error> for JournalError {
 pub(crate) enum CheckpointReason {
     /// A file is full, so it will be needed again soon.
     Full,
-    /// Time has passed. The files are emptied, which removes the copies of deleted records.
+    /// Time has passed. This also removes the copies of deleted records.
     Periodic,
 }
 
@@ -113,18 +120,23 @@ impl Journal {
     /// Creates the journal of a data directory. Call [`Journal::recover`] before it is written.
     pub(crate) fn new(dir: &Path) -> Journal {
         let disk_bytes = disk_space(dir).map_or(u64::MAX, |space| space.bytes_total);
-        // A simulation writes little, and must fill files too.
-        let bytes_max = if host::is_simulated() { 64 << 10 } else { disk_bytes / DISK_PARTS };
-        Journal::with_file_size(dir, bytes_max.min(FILE_BYTES_MAX))
+        // A simulation writes little, and must fill files too. Its files stand for the page cache,
+        // which a journal with smaller blocks does not bypass.
+        if host::is_simulated() {
+            return Journal::with_sizes(dir, 128 << 10, 512);
+        }
+        Journal::with_sizes(dir, (disk_bytes / DISK_PARTS).min(FILE_BYTES_MAX), BLOCK_BYTES)
     }
 
-    fn with_file_size(dir: &Path, file_bytes_max: u64) -> Journal {
+    fn with_sizes(dir: &Path, file_bytes_max: u64, block_bytes: usize) -> Journal {
         let mut random = [0; 8];
         host::random::fill(&mut random);
         let files = Files { last_number: u64::from_le_bytes(random) >> 1, ..Files::default() };
         Journal {
             dir: dir.to_owned(),
             file_bytes_max,
+            block_bytes,
+            spare: Mutex::default(),
             files: Mutex::new(files),
             truncated: Mutex::default(),
         }
@@ -133,12 +145,18 @@ impl Journal {
     /// Begins a frame. Only one may be open at a time.
     pub(crate) fn begin_frame(&self) -> JournalFrame {
         *lock(&self.truncated) = Some(BTreeSet::new());
-        JournalFrame::new()
+        JournalFrame::new(std::mem::take(&mut lock(&self.spare)))
     }
 
     /// Makes a frame durable. Blocks, unless it is empty. Returns whether a file is now closed and
     /// needs a checkpoint, which can also be so after an error.
     pub(crate) fn commit(&self, mut frame: JournalFrame) -> (Result<(), JournalError>, bool) {
+        let committed = self.write_open_frame(&mut frame);
+        *lock(&self.spare) = frame.bytes;
+        committed
+    }
+
+    fn write_open_frame(&self, frame: &mut JournalFrame) -> (Result<(), JournalError>, bool) {
         if frame.partitions.is_empty() {
             *lock(&self.truncated) = None;
             return (Ok(()), false);
@@ -149,7 +167,7 @@ impl Journal {
         if frame.partitions.iter().any(|tp| truncated.contains(tp)) {
             return (Err(JournalError::Unavailable), false);
         }
-        let written = self.write(&mut files, &mut frame, RESERVED_BYTES);
+        let written = self.write(&mut files, frame);
         // A failed write may have damaged earlier frames, so their checkpoint must not wait.
         if files.closed.is_none() {
             files.closed = files.active.take_if(|active| active.has_failed);
@@ -164,7 +182,7 @@ impl Journal {
             truncated.extend(partitions.iter().cloned());
         }
         let mut files = lock(&self.files);
-        let mut frame = JournalFrame::new();
+        let mut frame = JournalFrame::new(AlignedBuffer::default());
         for tp in partitions {
             if files.active.iter().chain(&files.closed).any(|file| file.partitions.contains(tp)) {
                 frame.add_truncation(tp, to);
@@ -173,7 +191,7 @@ impl Journal {
         if frame.bytes_len() == frame::HEADER_LEN {
             return Ok(());
         }
-        self.write(&mut files, &mut frame, 0).map_err(io::Error::other)
+        self.write(&mut files, &mut frame).map_err(io::Error::other)
     }
 
     /// Returns the partitions to flush before [`Journal::retire`], or `None` if no file needs a
@@ -182,6 +200,7 @@ impl Journal {
         let mut files = lock(&self.files);
         if files.closed.is_none() && reason == CheckpointReason::Periodic {
             files.closed = files.active.take().or_else(|| files.retired.take());
+            *lock(&self.spare) = AlignedBuffer::default();
         }
         Some(files.closed.as_ref()?.partitions.iter().cloned().collect())
     }
@@ -189,22 +208,29 @@ impl Journal {
     /// Durably discards the closed file, whose partitions have been flushed. Blocks.
     pub(crate) fn retire(&self, reason: CheckpointReason) -> io::Result<()> {
         let mut files = lock(&self.files);
-        let Some(closed) = &mut files.closed else { return Ok(()) };
-        if reason == CheckpointReason::Full && !closed.has_failed {
-            closed.write_and_sync(0, &[0; frame::HEADER_LEN])?;
-            closed.partitions.clear();
-            closed.end = 0;
-            files.retired = files.closed.take();
-            return Ok(());
+        let Some(closed) = &files.closed else { return Ok(()) };
+        let is_periodic = reason == CheckpointReason::Periodic;
+        // A busy journal keeps the blocks, or it would fill them with zeros again. It overwrites
+        // them until the next checkpoint of this file, which frees the rest.
+        let is_needed = !closed.has_failed && (!is_periodic || files.active.is_some());
+        let mut kept_len = if is_needed { closed.end } else { 0 };
+        if is_periodic || kept_len == 0 {
+            // Freeing the blocks can be slow. The file is not reused while it is closed.
+            let path = self.dir.join(closed.name);
+            drop(files);
+            let shortened = shorten(&path, kept_len);
+            files = lock(&self.files);
+            let Some(closed) = &mut files.closed else { return Ok(()) };
+            closed.allocated = kept_len;
+            closed.has_failed |= shortened.is_err();
+            kept_len = shortened?;
         }
 
-        // Freeing the blocks can be slow. The file is not reused while it is closed.
-        let path = self.dir.join(closed.name);
-        drop(files);
-        let file = LogFile::open(&path)?;
-        file.set_bytes_len(0)?;
-        file.sync()?;
-        lock(&self.files).closed = None;
+        if let Some(closed) = files.closed.as_mut().filter(|_| kept_len > 0) {
+            closed.invalidate(self.block_bytes)?;
+            files.retired = files.closed.take();
+        }
+        files.closed = None;
         Ok(())
     }
 
@@ -216,16 +242,13 @@ impl Journal {
         [JOURNAL_MARKER].iter().chain(&JOURNALS).try_for_each(|name| remove(&self.dir, name))
     }
 
-    /// Appends a frame and syncs it. `reserved` bytes of the file stay free.
-    fn write(
-        &self,
-        files: &mut Files,
-        frame: &mut JournalFrame,
-        reserved: u64,
-    ) -> Result<(), JournalError> {
+    /// Appends a frame and syncs it.
+    fn write(&self, files: &mut Files, frame: &mut JournalFrame) -> Result<(), JournalError> {
+        let has_records = !frame.partitions.is_empty();
+        frame.pad(self.block_bytes);
         let bytes_len = frame.bytes_len() as u64;
         let is_full = |file: &JournalFile| {
-            reserved > 0 && file.end > 0 && file.end + bytes_len > self.file_bytes_max
+            has_records && file.end > 0 && file.end + bytes_len > self.file_bytes_max
         };
         if files.active.as_ref().is_some_and(|file| file.has_failed || is_full(file)) {
             if files.closed.is_some() {
@@ -242,7 +265,15 @@ impl Journal {
         };
         let active = files.active.insert(active);
 
-        active.allocate(&self.dir, active.end + bytes_len, reserved)?;
+        // Each partition may need a frame of its own for a truncation.
+        let partitions_count = active.partitions.len().max(frame.partitions.len());
+        let reserved = (partitions_count * self.block_bytes) as u64;
+        let reserved = reserved.clamp(RESERVED_BYTES_MIN, GROWTH_BYTES_MAX);
+        active.allocate(
+            &self.dir,
+            active.end + bytes_len,
+            if has_records { reserved } else { 0 },
+        )?;
         if frame.has_new_directory {
             sync_dir(&self.dir)?;
         }
@@ -269,7 +300,9 @@ impl Journal {
             replace_file(&self.dir.join(JOURNAL_MARKER), number.to_string().as_bytes())?;
             files.are_created = true;
         }
-        let file = LogFile::open(&path)?;
+        let open =
+            if self.block_bytes == BLOCK_BYTES { LogFile::open_direct } else { LogFile::open };
+        let file = open(&path)?;
         let partitions = BTreeSet::new();
         Ok(JournalFile { name, file, number, end: 0, allocated: 0, partitions, has_failed: false })
     }
@@ -283,8 +316,8 @@ impl JournalFile {
         }
         host::disk::check_space()?;
         let from = self.allocated.max(end);
-        let to = end + RESERVED_BYTES + end.clamp(RESERVED_BYTES, GROWTH_BYTES_MAX);
-        let zeros = vec![0; usize::try_from(to - from).map_err(io::Error::other)?];
+        let to = end + reserved + end.clamp(RESERVED_BYTES_MIN, GROWTH_BYTES_MAX);
+        let zeros = AlignedBuffer::zeroed(usize::try_from(to - from).map_err(io::Error::other)?);
         // A truncation adds no records, and must not fail for lack of this space.
         if reserved > 0 {
             self.allocate_for_recovery(dir, to)?;
@@ -309,6 +342,17 @@ impl JournalFile {
         }
     }
 
+    /// Durably zeroes the header of the first frame, which outdates all frames.
+    fn invalidate(&mut self, block_bytes: usize) -> io::Result<()> {
+        let mut block = AlignedBuffer::zeroed(block_bytes);
+        self.file.read_at(0, &mut block).inspect_err(|_| self.has_failed = true)?;
+        block[..frame::HEADER_LEN].fill(0);
+        self.write_and_sync(0, &block)?;
+        self.partitions.clear();
+        self.end = 0;
+        Ok(())
+    }
+
     fn write_and_sync(&mut self, position: u64, bytes: &[u8]) -> io::Result<()> {
         let synced = self.file.write_at(position, bytes).and_then(|()| self.file.sync());
         #[cfg(test)]
@@ -318,6 +362,20 @@ impl JournalFile {
         self.has_failed |= synced.is_err();
         synced
     }
+}
+
+/// Durably shortens a file, and returns its length. It is emptied unless it gets back its space for
+/// recovery.
+fn shorten(path: &Path, mut bytes_len: u64) -> io::Result<u64> {
+    let file = LogFile::open(path)?;
+    file.set_bytes_len(bytes_len)?;
+    let is_full = |error: io::Error| is_disk_full(&error);
+    if bytes_len > 0 && file.allocate_past_end(bytes_len..2 * bytes_len).is_err_and(is_full) {
+        bytes_len = 0;
+        file.set_bytes_len(0)?;
+    }
+    file.sync()?;
+    Ok(bytes_len)
 }
 
 /// Removes a file, if it exists.

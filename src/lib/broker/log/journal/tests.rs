@@ -20,8 +20,12 @@ struct Node {
 
 impl Node {
     fn new(file_bytes_max: u64) -> Node {
+        Node::with_blocks(file_bytes_max, BLOCK_BYTES)
+    }
+
+    fn with_blocks(file_bytes_max: u64, block_bytes: usize) -> Node {
         let dir = tempfile::tempdir().expect("a directory");
-        let journal = Arc::new(Journal::with_file_size(dir.path(), file_bytes_max));
+        let journal = Arc::new(Journal::with_sizes(dir.path(), file_bytes_max, block_bytes));
         let mut log = open(dir.path(), &config(&[]), CLEAN);
         log.set_journal(Arc::clone(&journal));
         Node { dir, journal, log }
@@ -224,7 +228,7 @@ fn lost_topic_id_and_aborted_transactions_are_recovered() {
 
 #[test]
 fn journal_stays_bounded_and_reuses_its_files() {
-    let mut node = Node::new(4096);
+    let mut node = Node::new(4 * BLOCK_BYTES as u64);
     let journaled: Vec<bool> = (0..12).map(|i| node.put(&[i; 800], 0)).collect();
     assert_eq!(journaled, [[true; 4], [true; 4], [false; 4]].concat(), "two files, then flushes");
 
@@ -258,6 +262,59 @@ fn periodic_checkpoint_removes_the_copies_of_records() {
     assert_eq!(node.journal.begin_checkpoint(CheckpointReason::Periodic), None);
 }
 
+#[test]
+fn busy_journal_keeps_its_blocks_until_the_next_checkpoint_of_the_file() {
+    let mut node = Node::new(1 << 20);
+    let path = node.dir.path().join(JOURNALS[0]);
+    let checkpoint_while_busy = |node: &mut Node| {
+        node.journal.begin_checkpoint(CheckpointReason::Periodic).expect("a file is active");
+        assert!(node.put(b"meanwhile", 0));
+        node.flush();
+        node.journal.retire(CheckpointReason::Periodic).expect("retires");
+        fs::read(&path).expect("reads")
+    };
+    for _ in 0..20 {
+        node.put(b"secret", 0);
+    }
+    assert_eq!(checkpoint_while_busy(&mut node).len(), 20 * BLOCK_BYTES);
+    assert_eq!(checkpoint_while_busy(&mut node).len(), 20 * BLOCK_BYTES, "no zeros are written");
+    let reused = checkpoint_while_busy(&mut node);
+    assert!(!reused.is_empty() && memchr::memmem::find(&reused, b"secret").is_none());
+
+    let flushed_len = node.log.size_bytes();
+    assert!(node.put(b"last", 0));
+    let written = node.records();
+    assert_eq!(node.cut_power(flushed_len, POWER).records(), written);
+}
+
+#[test]
+fn frame_leaves_the_blocks_of_earlier_frames_alone() {
+    let mut node = Node::new(1 << 20);
+    let mut ends = Vec::new();
+    // These sizes pass the one that fills a block exactly.
+    for value_len in 3950..3990 {
+        assert!(node.put(&vec![7; value_len], 0));
+        ends.push(lock(&node.journal.files).active.as_ref().expect("is open").end as usize);
+    }
+    let frame_lens = BTreeSet::from_iter(ends.array_windows().map(|[from, to]| to - from));
+    assert_eq!(frame_lens, BTreeSet::from([BLOCK_BYTES, 2 * BLOCK_BYTES]));
+    let written = node.records();
+    assert_eq!(node.cut_power(0, POWER).records(), written);
+}
+
+#[test]
+fn frames_of_version_0_are_read() {
+    let mut frame = JournalFrame::new(AlignedBuffer::default());
+    frame.add_truncation(Node::new(0).log.tp(), offset(1));
+    let mut bytes = frame.seal(5).to_vec();
+    bytes[8] = 0;
+    let checksum = crc_fast::crc32_iscsi(&bytes[4..]);
+    bytes[..4].copy_from_slice(&checksum.to_be_bytes());
+    let file = bytes.repeat(2);
+    let frames = frame::read_frames(&file, Some(5)).expect("reads");
+    assert_eq!((frames.groups[0].len(), frames.damaged_at), (2, None));
+}
+
 /// Returns a journal file with three frames of one length, that length, and the file's number.
 fn three_frames(node: &mut Node) -> (Vec<u8>, usize, u64) {
     for value in [b"a", b"b", b"c"] {
@@ -271,7 +328,7 @@ fn three_frames(node: &mut Node) -> (Vec<u8>, usize, u64) {
 
 #[test]
 fn invalid_frame_is_damage_only_before_an_intact_one() {
-    let (whole, frame_len, number) = three_frames(&mut Node::new(1 << 20));
+    let (whole, frame_len, number) = three_frames(&mut Node::with_blocks(1 << 20, 32));
     let read = |bytes: &[u8]| {
         let frames = frame::read_frames(bytes, Some(number)).expect("reads");
         (frames.groups.iter().map(Vec::len).sum::<usize>(), frames.damaged_at)
@@ -290,7 +347,7 @@ fn invalid_frame_is_damage_only_before_an_intact_one() {
     let with_start = |start: &[u8]| read(&[start, &whole[start.len()..]].concat());
     assert_eq!(with_start(&[0; 64]), (2, Some(0)));
     assert_eq!(with_start(&[0; frame::HEADER_LEN]), (0, None), "retired");
-    let mut torn = JournalFrame::new();
+    let mut torn = JournalFrame::new(AlignedBuffer::default());
     torn.add_truncation(Node::new(0).log.tp(), offset(1));
     assert_eq!(with_start(&torn.seal(number + 2)[..20]), (0, None), "reused");
 }
