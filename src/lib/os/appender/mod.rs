@@ -61,8 +61,10 @@ const DATA_PER_ZEROS: u64 = 8;
 const SLICES_MAX: usize = 1024;
 /// The maximum size of a window that an append opens inline, which bounds its latency.
 const INLINE_WINDOW_BYTES_MAX: u64 = 1 << 20;
-/// From this size on, `pwrite` is faster than the mapping. `benches/` measures both.
-const PWRITE_BYTES_MIN: usize = 64 << 10;
+/// From this size on, one `pwrite` costs less than the page faults of a mapping.
+const PWRITE_BYTES_MIN: usize = 4 << 10;
+/// From this size on, an append relies on delayed allocation.
+const UNALLOCATED_BYTES_MIN: usize = 64 << 10;
 /// The maximum space allocated ahead of buffered appends. It is also limited to the file's current
 /// size.
 const RESERVED_BYTES_MAX: u64 = 16 << 20;
@@ -202,7 +204,7 @@ impl Window {
 /// Returns the end of the last window in a file of at most `bytes_max` bytes. The short remainder
 /// is written with `pwrite`.
 fn windows_end_of(bytes_max: u64) -> u64 {
-    bytes_max.saturating_sub(PWRITE_BYTES_MIN as u64) / PAGE * PAGE
+    bytes_max.saturating_sub(UNALLOCATED_BYTES_MIN as u64) / PAGE * PAGE
 }
 
 /// Writes zeros into `[from, end)`.
@@ -443,7 +445,7 @@ impl Appender {
     /// Returns whether an append of this size allocates its space in advance. Larger ones rely on
     /// delayed allocation.
     pub fn allocates_for(bytes_len: usize) -> bool {
-        bytes_len < PWRITE_BYTES_MIN
+        bytes_len < UNALLOCATED_BYTES_MIN
     }
 
     /// Once the allocated space runs low, allocates up to `bytes_len` bytes after the data with

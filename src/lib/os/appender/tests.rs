@@ -48,7 +48,7 @@ fn scarce_mappings_prevent_only_a_first_window() {
     let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let [mut early, mut late] = dirs.each_ref().map(appender);
     let append = |appender: &mut Appender| {
-        (0..100).for_each(|_| appender.append(&[&[7; 10_000]]).expect("appends"))
+        (0..250).for_each(|_| appender.append(&[&[7; 4000]]).expect("appends"))
     };
     append(&mut early);
     for appender in [&mut early, &mut late] {
@@ -63,7 +63,7 @@ fn scarce_mappings_prevent_only_a_first_window() {
 fn busy(appender: &mut Appender) -> PrefaultJob {
     loop {
         assert!(appender.end() < 8 * WINDOW_BYTES_MAX, "no prefault job was issued");
-        appender.append(&[&[7; 10_000]]).expect("appends");
+        appender.append(&[&[7; 4000]]).expect("appends");
         if let Some(job) = appender.prefault_job() {
             return job;
         }
@@ -97,9 +97,9 @@ fn late_prefault_job_overwrites_nothing() {
     for large in [false, true] {
         let mut appender = appender(&dir);
         let job = busy(&mut appender);
-        for _ in 0..1000 {
+        for _ in 0..2500 {
             appender
-                .append(if large { &[&[7; PWRITE_BYTES_MIN]] } else { &[&[7; 10_000]] })
+                .append(if large { &[&[7; PWRITE_BYTES_MIN]] } else { &[&[7; 4000]] })
                 .expect("appends");
         }
         job.run();
@@ -117,8 +117,8 @@ fn concurrent_prefault_jobs_overwrite_nothing() {
     let mut appender = appender(&dir);
     let mut want = Vec::new();
     std::thread::scope(|scope| {
-        for round in 0u32..4000 {
-            let len = [20_000, 9_000, 60_000, 12_345, if round % 200 == 3 { 200_000 } else { 1 }]
+        for round in 0u32..30_000 {
+            let len = [2000, 900, 4000, 3456, if round % 200 == 4 { 200_000 } else { 1 }]
                 [(round % 5) as usize];
             let part = vec![round as u8 | 1; len];
             appender.append(&[&part[..7.min(len)], &part[7.min(len)..]]).expect("appends");
@@ -126,7 +126,7 @@ fn concurrent_prefault_jobs_overwrite_nothing() {
             if let Some(job) = appender.prefault_job() {
                 scope.spawn(move || job.run());
             }
-            if round % 1501 == 1500 {
+            if round % 11_001 == 11_000 {
                 appender.truncate_tail().expect("truncates");
                 assert_eq!(appender.file().bytes_len().expect("a length"), want.len() as u64);
             }
@@ -187,8 +187,8 @@ fn full_file_has_no_tail() {
     let dir = tempfile::tempdir().expect("a directory");
     let bytes_max = 20_000_000;
     let mut appender = appender_upto(&dir, bytes_max);
-    while appender.end() + 10_000 <= bytes_max {
-        appender.append(&[&[7; 10_000]]).expect("appends");
+    while appender.end() + 4000 <= bytes_max {
+        appender.append(&[&[7; 4000]]).expect("appends");
         if let Some(job) = appender.prefault_job() {
             job.run();
         }
@@ -206,8 +206,8 @@ fn copy_on_write_file_has_no_window() {
     let mut appender = appender(&dir);
     appender.has_windows = false;
     appender.pads_from = None;
-    for _ in 0..1000 {
-        appender.append(&[&[7; 10_000]]).expect("appends");
+    for _ in 0..2500 {
+        appender.append(&[&[7; 4000]]).expect("appends");
         assert!(!appender.has_window() && appender.prefault_job().is_none());
     }
     assert_eq!(appender.file().bytes_len().expect("a length"), appender.end());
@@ -237,9 +237,9 @@ fn appends_between_buffered_ones_open_no_window() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
     for _ in 0..100 {
-        appender.reserve(20_000).expect("fits");
-        appender.append_reserved(&[&[7; 20_000]]).expect("appends");
-        appender.append(&[&[7; 10_000]]).expect("appends");
+        appender.reserve(26_000).expect("fits");
+        appender.append_reserved(&[&[7; 26_000]]).expect("appends");
+        appender.append(&[&[7; 4000]]).expect("appends");
         assert!(!appender.has_window());
     }
     assert_eq!(content(appender.file(), appender.end()), vec![7; 3_000_000]);
@@ -278,6 +278,16 @@ fn writes_are_padded_while_a_file_is_busy_and_far_from_full() {
 }
 
 #[test]
+fn appends_of_a_page_or_more_open_no_window() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut appender = appender(&dir);
+    for _ in 0..100 {
+        appender.append(&[&[7; 4096]]).expect("appends");
+    }
+    assert!(!appender.has_window());
+}
+
+#[test]
 fn cold_file_has_no_window() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut appender = appender(&dir);
@@ -293,8 +303,8 @@ fn file_that_is_synced_often_gets_no_zeros() {
     let mut appender = appender(&dir);
     let mut needs_job = |mib_between_syncs: usize| {
         appender.note_sync();
-        (0..mib_between_syncs * 128).any(|_| {
-            appender.append(&[&[7; 8 << 10]]).expect("appends");
+        (0..mib_between_syncs * 512).any(|_| {
+            appender.append(&[&[7; 2 << 10]]).expect("appends");
             appender.prefault_job().is_some()
         })
     };
