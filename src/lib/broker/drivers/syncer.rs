@@ -3,6 +3,9 @@
 //! Each *round* takes the partitions that have unsynced records. Small amounts share one frame of
 //! the journal, so whatever arrives during a sync shares the next one (group commit). A partition
 //! with more flushes its own segment on another thread, and delays no round.
+//!
+//! Producers usually answer a round's responses with as many requests. The next round *gathers*
+//! them, because a producer's pipelined requests would otherwise stay split between two rounds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +31,10 @@ const FRAME_BYTES_MAX: usize = 4 << 20;
 const INLINE_BYTES_MAX: usize = 32 << 10;
 const INLINE_AFTER_ROUNDS: u32 = 8;
 const INLINE_TIME_MAX: Duration = Duration::from_millis(1);
+/// A round gathers for at most the time of the last commit, and at most this long.
+const GATHERING_TIME_MAX: Duration = Duration::from_millis(1);
+/// After a miss, at most this many rounds start without gathering.
+const SKIPPED_ROUNDS_MAX: u32 = 1024;
 /// A checkpoint runs this many flushes at once. A commit of the journal waits for the disk behind them.
 const CHECKPOINT_FLUSHES_MAX: usize = 2;
 /// The lower bound of the configured interval between checkpoints.
@@ -60,6 +67,38 @@ impl Round {
     }
 }
 
+/// What a commit says about the next round.
+#[derive(Clone, Copy, Default)]
+struct Committed {
+    /// Whether it was quick, it served one request, and nothing was appended meanwhile.
+    was_serial: bool,
+    /// The queue's count of waits once each one that the commit ended has a successor. `None` if it
+    /// ended none.
+    expected_waits_count: Option<u64>,
+}
+
+/// Decides which rounds gather. A miss only delays requests, so it makes the attempts rarer.
+#[derive(Clone, Copy, Default)]
+struct Gathering {
+    /// How many rounds the last miss skipped, less what the hits since have made up for.
+    penalty: u32,
+    skips_left: u32,
+}
+
+impl Gathering {
+    /// Calls `gather` unless this round is skipped. It returns whether all requests came in time.
+    fn attempt(&mut self, gather: impl FnOnce() -> bool) {
+        if self.skips_left > 0 {
+            self.skips_left -= 1;
+        } else if gather() {
+            self.penalty /= 2;
+        } else {
+            self.penalty = (self.penalty * 4).clamp(1, SKIPPED_ROUNDS_MAX);
+            self.skips_left = self.penalty;
+        }
+    }
+}
+
 impl Syncer {
     /// Runs a round whenever a partition has unsynced records.
     ///
@@ -68,29 +107,45 @@ impl Syncer {
     pub async fn rounds(self: Arc<Self>) {
         let may_block = host::has_spare_worker();
         let mut serial_count = 0;
+        let mut gathering = Gathering::default();
         loop {
             self.partitions.sync_queue().filled().await;
             let round = self.plan();
             let is_inline = round.journaled.is_empty()
                 || (may_block && serial_count >= INLINE_AFTER_ROUNDS && round.serves_one_request());
-            let was_serial = if is_inline {
-                self.commit(round)
+            let was_serial;
+            (was_serial, gathering) = if is_inline {
+                (self.commit(round).was_serial, gathering)
             } else {
                 let this = Arc::clone(&self);
-                let drain = move || this.commit_until_idle(round);
-                self.supervisor.spawn_blocking("a journal commit", drain).await == Some(true)
+                let drain = move || (this.commit_until_idle(round, &mut gathering), gathering);
+                self.supervisor.spawn_blocking("a journal commit", drain).await.unwrap_or_default()
             };
             serial_count = if was_serial { serial_count.saturating_add(1) } else { 0 };
         }
     }
 
     /// Commits rounds until the queue is empty. Blocks. Returns whether one serial round was all.
-    fn commit_until_idle(self: &Arc<Self>, first: Round) -> bool {
-        let was_serial = self.commit(first);
-        while !was_serial && !self.partitions.sync_queue().is_empty() {
-            self.commit(self.plan());
+    fn commit_until_idle(self: &Arc<Self>, first: Round, gathering: &mut Gathering) -> bool {
+        let queue = self.partitions.sync_queue();
+        let mut committed = self.commit(first);
+        if committed.was_serial {
+            return true;
         }
-        was_serial
+        loop {
+            // A simulation has one thread, so no request could arrive during the wait.
+            if let Some(count) = committed.expected_waits_count
+                && !committed.was_serial
+                && !host::is_simulated()
+            {
+                let timeout = queue.last_commit_time().min(GATHERING_TIME_MAX);
+                gathering.attempt(|| queue.gather(count, timeout));
+            }
+            if queue.is_empty() {
+                return false;
+            }
+            committed = self.commit(self.plan());
+        }
     }
 
     /// Copies the queued partitions' records into a frame, and starts the flushes of the others.
@@ -112,22 +167,21 @@ impl Syncer {
                     round.journaled.push((partition, point));
                 }
                 Some(SyncPlan::Flush) => self.flush(partition),
-                None => partition.finish_sync(self.clock.tick(), None),
+                None => _ = partition.finish_sync(self.clock.tick(), None),
             }
         }
         round
     }
 
-    /// Syncs a round's frame. Blocks. Returns whether the round was serial: it was quick, it served
-    /// one request, and nothing was appended meanwhile.
-    fn commit(self: &Arc<Self>, round: Round) -> bool {
+    /// Syncs a round's frame. Blocks.
+    fn commit(self: &Arc<Self>, round: Round) -> Committed {
         let serves_one_request = round.serves_one_request();
         let journal = self.partitions.journal();
         let began = Instant::now();
         let (committed, is_full) = self.flushes.watched(|| journal.commit(round.frame));
         let time = began.elapsed();
         if round.journaled.is_empty() {
-            return false;
+            return Committed::default();
         }
         if is_full {
             self.journal_full.notify_one();
@@ -137,16 +191,21 @@ impl Syncer {
         }
 
         let tick = self.clock.tick();
+        let queue = self.partitions.sync_queue();
+        let waits_count = queue.waits_count();
+        let mut ended_count = 0;
         for (partition, point) in round.journaled {
             if committed.is_ok() {
-                partition.finish_sync(tick, Some(point));
+                ended_count += partition.finish_sync(tick, Some(point)) as u64;
             } else {
                 self.flush(partition);
             }
         }
-        let queue = self.partitions.sync_queue();
         queue.set_last_commit_time(time);
-        serves_one_request && time <= INLINE_TIME_MAX && queue.is_empty()
+        Committed {
+            was_serial: serves_one_request && time <= INLINE_TIME_MAX && queue.is_empty(),
+            expected_waits_count: (ended_count > 0).then_some(waits_count + ended_count),
+        }
     }
 
     /// Syncs a partition by flushing its own files, in the background.
@@ -219,5 +278,31 @@ impl Syncer {
             }
             Some(Ok(())) | None => true,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many of these rounds gather, if each attempt has this result.
+    fn attempts_in(gathering: &mut Gathering, rounds_count: usize, is_hit: bool) -> usize {
+        let mut attempts_count = 0;
+        for _ in 0..rounds_count {
+            gathering.attempt(|| {
+                attempts_count += 1;
+                is_hit
+            });
+        }
+        attempts_count
+    }
+
+    #[test]
+    fn gathering_becomes_rare_while_it_misses_and_returns_once_it_hits() {
+        let mut gathering = Gathering::default();
+        assert_eq!(attempts_in(&mut gathering, 100, true), 100);
+        assert_eq!(attempts_in(&mut gathering, 10_000, false), 15);
+        attempts_in(&mut gathering, SKIPPED_ROUNDS_MAX as usize, true);
+        assert_eq!(attempts_in(&mut gathering, 100, true), 100);
     }
 }

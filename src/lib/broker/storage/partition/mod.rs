@@ -236,6 +236,7 @@ impl Partition {
         let ticket = Ticket(driver.observer.last_ticket);
         driver.observer.producers.insert(ticket, sender);
         driver.wait_for_commit(tick, ticket, upto, epoch, deadline);
+        driver.observer.sync.count_wait();
         drop(driver);
         let until =
             tokio::time::Instant::now() + std::time::Duration::from_millis(deadline.ms_since(tick));

@@ -30,6 +30,10 @@ impl SyncTracker {
         SyncTracker { queue, partition, is_scheduled: false, waiters: Vec::new() }
     }
 
+    pub(super) fn count_wait(&self) {
+        self.queue.count_wait();
+    }
+
     pub(super) fn fail_waiters(&mut self) {
         self.waiters.clear();
     }
@@ -96,10 +100,13 @@ impl Partition {
     }
 
     /// See [`Driver::finish_sync`]. The partition is queued again if it has newer records.
-    pub(crate) fn finish_sync(&self, tick: Tick, journaled: Option<SyncPoint>) {
+    /// Returns how many waits for a commit have ended.
+    pub(crate) fn finish_sync(&self, tick: Tick, journaled: Option<SyncPoint>) -> usize {
         let mut driver = self.lock();
+        let waits_count = driver.observer.producers.len();
         driver.finish_sync(tick, journaled);
         driver.observer.sync.is_scheduled = false;
+        waits_count - driver.observer.producers.len()
     }
 
     /// See [`Driver::remove_journaled_file`].

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Condvar, Mutex, Weak};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -17,6 +17,11 @@ pub(crate) struct SyncQueue {
     partitions: Mutex<VecDeque<Weak<Partition>>>,
     pushed: Notify,
     last_commit_us: AtomicU64,
+    /// How many waits for a commit have begun on this node.
+    waits_count: AtomicU64,
+    /// The value of `waits_count` at which `gathered` is notified.
+    gathered_at: AtomicU64,
+    gathered: Condvar,
 }
 
 impl SyncQueue {
@@ -40,6 +45,28 @@ impl SyncQueue {
         while self.is_empty() {
             self.pushed.notified().await;
         }
+    }
+
+    /// Records that a request has begun to wait for the commit of a batch.
+    pub(super) fn count_wait(&self) {
+        let waits_count = self.waits_count.fetch_add(1, Ordering::SeqCst) + 1;
+        if waits_count == self.gathered_at.load(Ordering::SeqCst) {
+            // The lock puts this before the check in `gather`, or after the start of its wait.
+            drop(self.partitions.locked());
+            self.gathered.notify_one();
+        }
+    }
+
+    pub(crate) fn waits_count(&self) -> u64 {
+        self.waits_count.load(Ordering::SeqCst)
+    }
+
+    /// Blocks until [`SyncQueue::waits_count`] reaches `count`. Returns `false` after `timeout`.
+    pub(crate) fn gather(&self, count: u64, timeout: Duration) -> bool {
+        self.gathered_at.store(count, Ordering::SeqCst);
+        let is_short = |_: &mut _| self.waits_count() < count;
+        let waited = self.gathered.wait_timeout_while(self.partitions.locked(), timeout, is_short);
+        waited.is_ok_and(|(_, result)| !result.timed_out())
     }
 
     /// Returns how long the last commit of the journal took.
