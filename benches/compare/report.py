@@ -13,6 +13,15 @@ def number(value: float | None) -> str:
     return "" if value is None else f"{value:,.0f}" if value >= 100 else f"{value:,.2f}"
 
 
+def print_columns(heads: list[str], rows: list[list[str]]) -> None:
+    """Prints a Markdown table without its empty columns."""
+    columns = [column for column in zip(heads, *rows, strict=True) if any(column[1:])]
+    widths = [max(map(len, column)) for column in columns]
+    head, *body = zip(*columns, strict=True)
+    for row in [head, ["-" * width for width in widths], *body]:
+        print("| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) + " |", flush=True)
+
+
 class Report:
     """One table: the figures of `subject` beside those of `other`."""
 
@@ -41,11 +50,7 @@ class Report:
 
     def print_table(self) -> None:
         heads = ["figure", "unit", self.other, self.subject, "bare store", "reference", f"{self.subject}/{self.other}", "goal"]
-        columns = [column for column in zip(heads, *self.rows, strict=True) if any(column[1:])]
-        widths = [max(map(len, column)) for column in columns]
-        head, *rows = zip(*columns, strict=True)
-        for row in [head, ["-" * width for width in widths], *rows]:
-            print("| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)) + " |")
+        print_columns(heads, self.rows)
 
 
 class Results:
@@ -56,6 +61,8 @@ class Results:
         self.run = {"at": f"{datetime.now(UTC):%Y-%m-%dT%H:%MZ}", "cores": os.cpu_count(), **options}
         self.reports: dict[str, Report] = {}
         self.samples: dict[str, object] = {}
+        # comparison -> load -> unit -> ratio
+        self.ratios: dict[str, dict[str, dict[str, float | None]]] = {}
         self.seconds: dict[str, int] = {}
 
     def beside(self, other: str, subject: str = "klog") -> Report:
@@ -70,7 +77,8 @@ class Results:
 
     def save(self) -> None:
         figures = {other: report.figures for other, report in self.reports.items()}
-        self.file.write_text(json.dumps(self.run | {"figures": figures, "samples": self.samples, "seconds": self.seconds}, indent=1))
+        parts = {"figures": figures, "ratios": self.ratios, "samples": self.samples, "seconds": self.seconds}
+        self.file.write_text(json.dumps(self.run | parts, indent=1))
 
     def show(self) -> None:
         print("\n" + ", ".join(f"{name}: {value}" for name, value in self.run.items()))

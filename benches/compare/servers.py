@@ -1,4 +1,4 @@
-"""Starts and stops klog and Apache Kafka on loopback."""
+"""Starts and stops klog, Apache Kafka and the ceiling on loopback."""
 
 import json
 import os
@@ -96,6 +96,19 @@ class Klogs(Server):
 
     def stop(self) -> None:
         self.run("down")
+
+
+class Ceiling(Server):
+    """ceiling.rs with syncs."""
+
+    def __init__(self, program: Path, data: Path) -> None:
+        self.process = subprocess.Popen([program, "0", data, "--sync"], stdout=subprocess.PIPE, text=True)
+        assert self.process.stdout
+        self.address, self.pids, self.data = self.process.stdout.readline().strip(), [self.process.pid], data
+
+    def stop(self) -> None:
+        self.process.kill()
+        self.process.wait(120)
 
 
 class Kafka(Server):
