@@ -441,7 +441,9 @@ pub mod protocol {
         }
 
         pub mod k48_describe_client_quotas {
-            pub use crate::protocol::api::k48_describe_client_quotas::DescribeClientQuotasRequest;
+            pub use crate::protocol::api::k48_describe_client_quotas::{
+                DescribeClientQuotasRequest, DescribeClientQuotasResponse,
+            };
         }
 
         pub mod k49_alter_client_quotas {
@@ -452,7 +454,8 @@ pub mod protocol {
 
         pub mod k50_describe_user_scram_credentials {
             pub use crate::protocol::api::k50_describe_user_scram_credentials::{
-                DescribeUserScramCredentialsRequest, RequestUser,
+                DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+                RequestUser,
             };
         }
 
@@ -592,7 +595,11 @@ pub mod protocol {
 #[cfg(feature = "console")]
 pub mod records {
     pub mod csv_output {
-        pub use crate::records::csv_output::{CsvCells, CsvWriter};
+        pub use crate::records::csv_output::CsvWriter;
+    }
+
+    pub mod csv_rows {
+        pub use crate::records::csv_rows::{CsvCells, CsvRows};
     }
 
     pub mod escape {
@@ -695,7 +702,7 @@ pub mod registry {
 
 pub mod resources {
     pub use crate::resources::Resources;
-    pub use crate::resources::topics::declared_topics;
+    pub use crate::resources::topics::{cap_replicas, declared_topics};
 }
 
 #[cfg(feature = "registry")]

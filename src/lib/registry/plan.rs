@@ -62,6 +62,13 @@ pub struct SchemaPlan {
     pub used: BTreeSet<String>,
     /// The version that each entry has or will get.
     pub versions: Vec<Option<i32>>,
+    /// The latest version of each used subject after the steps.
+    pub latest: BTreeMap<String, i32>,
+}
+
+/// Fetches the compatibility level that applies to each subject, which may be inherited.
+pub fn levels_in_effect(registry: &RegistryClient, subjects: &[&str]) -> Result<Vec<String>> {
+    map_in_threads(subjects, FETCH_THREADS, &|subject| registry.compatibility(Some(subject)))
 }
 
 /// Fetches the history of each subject. One that does not exist has no versions.
@@ -114,7 +121,9 @@ impl SchemaPlan {
             planner.set_level(name, level)?;
         }
         let Planner { steps, subjects, versions, .. } = planner;
-        Ok(SchemaPlan { steps, used: subjects.into_keys().collect(), versions })
+        let latest = subjects.iter().filter_map(|(name, it)| Some((name.clone(), it.latest()?)));
+        let latest = latest.collect();
+        Ok(SchemaPlan { steps, used: subjects.into_keys().collect(), versions, latest })
     }
 
     /// Performs the steps in order. Stops at the first that fails, and returns its index.

@@ -7,7 +7,7 @@ use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::config::yaml::Scalar;
-use crate::config::{self, Scope};
+use crate::config::{self, ConfigError, Scope};
 
 /// The configs of one group. They are not validated, because other brokers know other keys.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -46,6 +46,7 @@ impl<'de> Visitor<'de> for ConfigsVisitor {
             let checked = |text: &str| {
                 let checked = match self.scope {
                     Some(Scope::Broker) => config::check_start(&name, text),
+                    Some(Scope::Topic) if is_foreign(&name, text) => Ok(()),
                     Some(scope @ (Scope::Topic | Scope::Group)) => {
                         config::check(scope, &name, text).map(drop)
                     }
@@ -61,6 +62,24 @@ impl<'de> Visitor<'de> for ConfigsVisitor {
             settings.insert(name, value);
         }
         Ok(settings)
+    }
+}
+
+/// Returns whether other brokers may accept this topic config, although klog does not. A name that
+/// is almost one of klog's, or that of a broker config, is a mistake instead.
+pub(crate) fn is_foreign(name: &str, text: &str) -> bool {
+    const TYPOS_MAX: usize = 2;
+    match config::check(Scope::Topic, name, text) {
+        Err(ConfigError::Unknown { .. }) => {
+            let is_near = |known: &str| strsim::osa_distance(known, name) <= TYPOS_MAX;
+            config::start_key(name).is_none()
+                && !config::keys(Scope::Topic).any(|key| is_near(key.name))
+        }
+        // Kafka 3 allows smaller segments.
+        Err(ConfigError::NotAllowed {
+            name: "remote.storage.enable" | "segment.bytes", ..
+        }) => true,
+        Ok(_) | Err(_) => false,
     }
 }
 

@@ -68,14 +68,22 @@ pub struct TopicMap(#[serde(deserialize_with = "topics::topics::<_, false>")] pu
 impl Resources {
     /// Parses a `cluster.yaml`, and skips the keys of a local cluster.
     pub fn parse(text: &str) -> Result<Resources, String> {
-        let resources: Resources = yaml::read(text)?;
-        let Resources { users, acls, schemas, .. } = &resources;
+        yaml::read(text).and_then(Resources::validated)
+    }
+
+    /// Like [`Self::parse`], for each document of a file.
+    pub fn parse_all(text: &str) -> Result<Vec<Resources>, String> {
+        yaml::read_all(text)?.into_iter().map(Resources::validated).collect()
+    }
+
+    fn validated(self) -> Result<Resources, String> {
+        let Resources { users, acls, schemas, .. } = &self;
         validate(
             users.as_deref().unwrap_or_default(),
             acls.as_deref().unwrap_or_default(),
             schemas.as_deref().unwrap_or_default(),
         )?;
-        Ok(resources)
+        Ok(self)
     }
 
     pub fn is_empty(&self) -> bool {

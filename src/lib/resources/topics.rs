@@ -25,6 +25,17 @@ pub struct Topic {
     pub configs: BTreeMap<String, String>,
 }
 
+/// Lowers each replication factor that exceeds the number of nodes. Returns how many did.
+pub fn cap_replicas(topics: &mut [Topic], nodes_count: usize) -> usize {
+    let cap = Some(i16::try_from(nodes_count).unwrap_or(i16::MAX));
+    let mut capped_count = 0;
+    for topic in topics.iter_mut().filter(|topic| topic.replicas > cap) {
+        topic.replicas = cap;
+        capped_count += 1;
+    }
+    capped_count
+}
+
 /// Parses a YAML document whose only key is `topics`, in the format of `cluster.yaml`.
 ///
 /// Topic configs are not validated, because the target may be any Kafka cluster.

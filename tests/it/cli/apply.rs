@@ -1,13 +1,21 @@
 //! `klog topic apply` with many topics, `--check` and `--prune`, and `klog apply` with many users.
 
+use std::fs;
 use std::sync::mpsc;
 
 use klog::internal::protocol::api::ApiKey;
 use klog::internal::protocol::api::k19_create_topics::CreateTopicsRequest;
 use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
+use klog::internal::protocol::api::k29_describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use klog::internal::protocol::api::k37_create_partitions::CreatePartitionsRequest;
 use klog::internal::protocol::api::k44_incremental_alter_configs::IncrementalAlterConfigsRequest;
+use klog::internal::protocol::api::k48_describe_client_quotas::{
+    DescribeClientQuotasRequest, DescribeClientQuotasResponse,
+};
 use klog::internal::protocol::api::k49_alter_client_quotas::AlterClientQuotasRequest;
+use klog::internal::protocol::api::k50_describe_user_scram_credentials::{
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
+};
 use klog::internal::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ResponseResult,
 };
@@ -264,4 +272,79 @@ fn prune_keeps_the_topics_of_other_tools() {
     assert_eq!(output.stdout, deleted.map(|name| format!("{name}\tdelete\t-\t-\tdone\n")).concat());
     assert!(output.stderr.contains("--prune keeps 22 topics of other tools"), "{output:?}");
     ok_words(&node, &format!("{APPLY} --prune .* --check"), file);
+}
+
+#[test]
+fn prune_keeps_what_subdirectories_json_and_later_documents_declare() {
+    let node = Node::start();
+    ok_words(&node, "topic create a b c d gone", "");
+    let root = tempfile::tempdir().unwrap();
+    for (name, text) in [
+        ("a.yaml", "topics: {a: {configs: {segment.ms: 1000}}}\n---\n---\ntopics: {b: {}}"),
+        ("b.json", "{\n\t\"topics\": {\"c\": {}}\n}"),
+        ("schemas/order.json", r#"{"type": "object"}"#),
+        ("team/x/topics.yml", "topics: {d: {}, a: {configs: {segment.ms: 2000}}}"),
+        (".git/old.yaml", "topics: {gone: {}}"),
+    ] {
+        let path = root.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+    std::os::unix::fs::symlink("..", root.path().join("team/loop")).unwrap();
+    let prune = format!("apply -f {} --prune -y", root.path().display());
+    ok_words(&node, &prune, "");
+    assert_eq!(names(&node), "a b c d");
+    assert_eq!(topic_config(&node, "a", "segment.ms"), "2000");
+
+    fs::write(root.path().join("b.json"), r#"{"topics": {"c""#).unwrap();
+    run_words(&node, &prune, "").assert_failure(2, &["b.json"]);
+}
+
+#[test]
+fn inherited_value_passes_a_check_and_is_still_set() {
+    let node = Node::start_with(&["--set", "log.retention.ms=-1"]);
+    ok_words(&node, "topic create t", "");
+    let exported = ok_words(&node, "export", "");
+    assert!(exported.contains("retention.ms: -1"), "{exported}");
+    for command in ["apply", "topic apply"] {
+        let check = format!("{command} -f - --prune --check --no-headers");
+        assert_eq!(ok_words(&node, &check, &exported), "");
+    }
+    assert_eq!(ok_words(&node, APPLY, &exported), "t\tset retention.ms\t-1\t-1\tdone\n");
+}
+
+#[test]
+fn config_that_the_broker_ignores_is_named() {
+    let proxy = ProxiedNode::start();
+    proxy.modify_next(|request: &mut CreateTopicsRequest| {
+        for topic in &mut request.topics {
+            topic.configs.clear();
+        }
+    });
+    let file = "topics:
+  a: {configs: {flush.bytes: 1, segment.ms: 604800000}}
+  b: {configs: {retention.ms: -1}}";
+    let output = run_words(&proxy.node, &format!("{APPLY} --json"), file);
+    assert_eq!(steps(&output.stdout), ["a create: done", "b create: impossible"]);
+    assert!(output.stderr.contains("accept flush.bytes but ignore it"), "{output:?}");
+    assert!(!output.stderr.contains("segment.ms"), "{output:?}");
+}
+
+#[test]
+fn brokers_without_the_apis_have_no_users_acls_or_quotas() {
+    let proxy = ProxiedNode::start();
+    ok_words(&proxy.node, "topic create t", "");
+    let error_code = ErrorCode::UnsupportedVersion.code();
+    proxy.mock::<DescribeAclsRequest>(DescribeAclsResponse { error_code, ..Default::default() });
+    let quotas = DescribeClientQuotasResponse { error_code, ..Default::default() };
+    proxy.mock::<DescribeClientQuotasRequest>(quotas);
+    let users = DescribeUserScramCredentialsResponse { error_code, ..Default::default() };
+    proxy.mock::<DescribeUserScramCredentialsRequest>(users);
+
+    let exported = run_words(&proxy.node, "export", "").assert_success();
+    assert_eq!(exported.stdout, "topics:\n  t:\n    partitions: 1\n    replicas: 1\n");
+    assert_eq!(exported.stderr.matches("have no API for").count(), 3, "{exported:?}");
+    let directory = tempfile::tempdir().unwrap();
+    ok_words(&proxy.node, &format!("backup {}/saved", directory.path().display()), "");
+    assert_eq!(run_words(&proxy.node, "apply -f -", "users: [{name: a, password: pw}]").code, 1);
 }

@@ -177,8 +177,56 @@ fn password_is_set_only_if_it_differs() {
 
     let without_sasl = Sandbox::with_nodes(1);
     apply(&without_sasl, &users("one"), "").assert_success();
-    let checked = apply(&without_sasl, &users("two"), "--check").assert_success();
+    let checked = apply(&without_sasl, &users("two"), "--check");
     assert_eq!(steps(&checked), ["user a password: not compared"]);
+    assert_eq!(checked.code, 1);
+    apply(&without_sasl, "users: [{name: a}]", "--check").assert_success();
+}
+
+#[test]
+fn dry_run_needs_neither_the_rights_nor_the_secrets_of_the_real_run() {
+    let sandbox = secured();
+    let reviewer = "users: [{name: review, password: pw}, {name: old, password: pw}]
+acls: [{user: review, allow: [describe, describe-configs], topic: '*', group: '*', cluster: true}]";
+    apply(&sandbox, reviewer, "").assert_success();
+    let yaml = "topics: {t: {}}
+users: [{name: new, password: '${env:UNSET}'}, {name: old, password: '${file:missing:old}'}]
+acls: [{user: new, allow: [read, write], topic: t}]
+quotas: [{user: new, limits: {producer_byte_rate: 1000}}]
+group-configs: {g: {share.delivery.count.limit: 7}}";
+    let as_reviewer = "-X sasl.username=review -X sasl.password=pw";
+    let planned = apply(&sandbox, yaml, &format!("--dry-run {as_reviewer}")).assert_success();
+    assert_eq!(
+        steps(&planned),
+        [
+            "topic t create: not validated",
+            "group-config g set share.delivery.count.limit: not validated",
+            "quota user 'new' set producer_byte_rate: not validated",
+            "acl new add: not validated",
+            "acl new add: not validated",
+            "user new create: not validated",
+            "user old password: not compared",
+        ]
+    );
+    assert_eq!(apply(&sandbox, yaml, "-y").code, 2);
+    let denied = apply(&sandbox, "topics: {t: {}}", as_reviewer);
+    assert_eq!(steps(&denied), ["topic t create: TOPIC_AUTHORIZATION_FAILED"]);
+}
+
+#[test]
+fn version_that_was_registered_by_hand_is_a_difference() {
+    let sandbox = secured();
+    let version = |kind: &str| format!("- {{subject: n, schema: '\"{kind}\"'}}\n");
+    let first = format!("schemas:\n{}", version("int"));
+    let second = format!("schemas:\n{}", version("long"));
+    apply(&sandbox, &first, "").assert_success();
+    apply(&sandbox, &second, "").assert_success();
+    let checked = apply(&sandbox, &first, "--check");
+    assert_eq!(steps(&checked), ["schema n latest: not declared"]);
+    assert_eq!(checked.code, 1);
+    let applied = apply(&sandbox, &first, "").assert_success();
+    assert!(!applied.stderr.contains("already matches"), "{applied:?}");
+    apply(&sandbox, &second, "--check").assert_success();
 }
 
 #[test]
@@ -274,4 +322,25 @@ fn deleted_user_leaves_no_rights_to_the_next_of_that_name() {
     assert_eq!(users_in_acls("user delete a -y --mechanism SCRAM-SHA-256"), "* a ab b");
     assert_eq!(users_in_acls("user delete a -y"), "* ab b");
     assert_eq!(users_in_acls("user delete b -y --keep-acls"), "* ab b");
+}
+
+#[test]
+fn reassignment_in_progress_is_neither_saved_nor_pruned() {
+    let sandbox = Sandbox::new();
+    let run = |words: &str| sandbox.run(words).assert_success().stdout;
+    run("cluster up -d -n 2 --port auto --set default.replication.factor=1");
+    run("topic create t --assign 1");
+    sandbox.produce("t -z none", &format!("{}\n", "x".repeat(100_000)).repeat(60));
+    let before = export(&sandbox);
+    run("config set follower.replication.throttled.rate=1kB --broker 2");
+    run("topic config set t follower.replication.throttled.replicas=0:2");
+    run("topic replicas t -p 0 --assign 2 --no-wait -y");
+
+    assert_eq!(export(&sandbox), before);
+    assert!(steps(&apply(&sandbox, &before, "--prune")).is_empty());
+    let saved = sandbox.path("saved").display().to_string();
+    run(&format!("backup {saved}"));
+    assert!(run("topic replicas --json").contains("\"t\""), "the partition is still moving");
+    run(&format!("restore {saved} --prefix r"));
+    assert_eq!(run("export rt"), before.replace("  t:", "  rt:"));
 }

@@ -1,4 +1,5 @@
-//! The export of a random cluster, applied to an empty one, gives the same export.
+//! The export of a random cluster, applied to an empty one, gives the same export and the same
+//! configs in effect.
 //!
 //! `KLOG_TEST_SOURCE` or `KLOG_TEST_TARGET` can name the properties file of an empty external cluster
 //! with SCRAM and ACLs. Such a run leaves out the schemas.
@@ -14,6 +15,13 @@ use crate::support::{TEST_TIMEOUT, until};
 const ROUNDS: u64 = 3;
 /// Names that YAML would take for something else.
 const NAMES: [&str; 6] = ["1e3", "1.50", "true", "null", "010", "0x1F"];
+/// The source's defaults for all topics, each with the topic config that inherits it.
+const DEFAULTS: [(&str, &str); 4] = [
+    ("log.retention.ms=-1", "retention.ms"),
+    ("log.retention.bytes=5000000000", "retention.bytes"),
+    ("log.cleanup.policy=compact,delete", "cleanup.policy"),
+    ("log.cleaner.delete.retention.ms=999000000", "delete.retention.ms"),
+];
 const ODD_NAMES: [&str; 6] = ["a: b", "# c", "~", "[d]", " é ", "<<"];
 
 struct Side {
@@ -37,6 +45,14 @@ impl Side {
     #[track_caller]
     fn ok(&self, words: &[&str]) -> String {
         self.run(words).assert_success().stdout
+    }
+
+    /// Returns the values in effect of the configs in [`DEFAULTS`], wherever they are set.
+    fn retention_of(&self, topic: &str) -> Vec<String> {
+        let mut words = vec!["topic", "config", "get", "--no-headers", topic];
+        words.extend(DEFAULTS.map(|(_, name)| name));
+        let rows = self.ok(&words);
+        rows.lines().map(|row| row.split('\t').nth(1).unwrap().to_owned()).collect()
     }
 
     fn write(&self, name: &str, text: &str) -> String {
@@ -126,6 +142,13 @@ fn export_survives_a_round_trip() {
         resource: group, name: 'a*b', pattern: literal, host: '*'}}]";
     source.ok(&["apply", "-f", &source.write("binding.yaml", binding)]);
 
+    for (default, _) in DEFAULTS {
+        source.ok(&["config", "set", "-y", default]);
+    }
+    if has_registries {
+        source.ok(&["schema", "compatibility", "--global", "FULL_TRANSITIVE"]);
+    }
+
     let mut passwords = "users:\n".to_owned();
     for round in 0..ROUNDS {
         for number in [0, 1].map(|index| round as usize * 2 + index) {
@@ -148,6 +171,13 @@ fn export_survives_a_round_trip() {
         // These do not share the export's code.
         for kind in ["acl", "quota"] {
             assert_eq!(source.ok(&[kind, "list"]), target.ok(&[kind, "list"]));
+        }
+        let topic = NAMES[round as usize * 2];
+        assert_eq!(source.retention_of(topic), target.retention_of(topic));
+        assert!(target.retention_of(topic).contains(&"-1".to_owned()));
+        if has_registries {
+            let level = target.ok(&["schema", "compatibility", "z.proto"]);
+            assert!(level.contains("FULL_TRANSITIVE"), "{level}");
         }
     }
 }

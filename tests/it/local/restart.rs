@@ -524,7 +524,30 @@ fn topics_that_conflict_with_the_cluster_file_are_reported() {
             .all(|words| message.contains(words)),
         "{message}"
     );
-    up("{wide: {replicas: 2}}").assert_failure(1, &["'wide'", "replication factor 2", "at most 1"]);
+
+    // The export of other, larger clusters.
+    let tiered = "{replicas: 3, configs: {remote.storage.enable: true, segment.ms: 7000}}";
+    let old =
+        "{replicas: 2, configs: {message.format.version: '2.8', confluent.tier.enable: true}}";
+    let message = up(&format!("{{a: {tiered}, b: {tiered}, c: {old}}}")).assert_success().stderr;
+    for line in [
+        "remote.storage.enable is dropped from 2 topics",
+        "message.format.version is dropped from 1 topic",
+        "confluent.tier.enable is dropped from 1 topic",
+        "the replication factor of 3 topics is lowered to 1",
+    ] {
+        assert_eq!(message.matches(line).count(), 1, "{message}");
+    }
+    assert!(!message.contains("was not changed"), "{message}");
+    sandbox.cluster("reset -y").assert_success();
+    assert!(sandbox.run("topic config get a").assert_success().stdout.contains("7000"));
+    for mistake in ["retension.ms", "log.retention.ms"] {
+        let refused = up(&format!("{{d: {{configs: {{{mistake}: 1}}}}}}"));
+        assert!(
+            refused.code != 0 && refused.stderr.contains("Unknown topic config"),
+            "{refused:?}"
+        );
+    }
 }
 
 /// Without a quorum, no other node can take over as coordinator.

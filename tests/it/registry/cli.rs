@@ -288,4 +288,10 @@ fn produce_refuses_a_schema_whose_rules_encrypt() {
     produce("off").assert_success();
     let consumed = klog(&sandbox, &format!("consume t -e -s avro {flags}"), &[]);
     assert_eq!(consumed.assert_success().stdout, "7\n");
+
+    // A file cannot declare the rule.
+    let exported = klog(&sandbox, &format!("export {flags}"), &[]);
+    let exported = exported.assert_failure(1, &["'t-value' has a rule that encrypts"]);
+    assert_eq!(exported.stdout, "");
+    klog(&sandbox, &format!("export off {flags}"), &[]).assert_success();
 }

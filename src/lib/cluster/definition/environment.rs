@@ -15,7 +15,7 @@ use crate::cluster::{
     ClusterError, DescribedNode, Description, OptionChange, PortChoice, Service, Topic,
 };
 use crate::config;
-use crate::resources::configs::{GroupConfigs, broker_keys};
+use crate::resources::configs::{GroupConfigs, broker_keys, is_foreign};
 use crate::resources::entries::{self, AclEntry, Names, QuotaEntry, SchemaEntry, User, names};
 use crate::resources::topics::{NameSeed, topics};
 use crate::types::TopicName;
@@ -38,6 +38,7 @@ pub struct Environment {
     pub(in crate::cluster) seeds: Vec<Seed>,
     pub(in crate::cluster) traffic: Vec<Seed>,
     pub(in crate::cluster) faults: Vec<FaultSpec>,
+    pub(in crate::cluster) dropped_configs: BTreeMap<String, usize>,
 }
 
 #[derive(Default, Deserialize)]
@@ -157,6 +158,7 @@ impl Environment {
             seeds: file.seeds.unwrap_or_default(),
             traffic: file.traffic.unwrap_or_default(),
             faults: file.faults.unwrap_or_default(),
+            dropped_configs: BTreeMap::new(),
         };
         environment.validate()?;
 
@@ -165,6 +167,12 @@ impl Environment {
             settings
                 .entry(AUTHORIZER.to_owned())
                 .or_insert_with(|| "StandardAuthorizer".to_owned());
+        }
+        // The file may be the export of other brokers.
+        for topic in &mut topics {
+            for (name, _) in topic.configs.extract_if(.., |name, text| is_foreign(name, text)) {
+                *environment.dropped_configs.entry(name).or_default() += 1;
+            }
         }
         for seed in environment.seeds.iter_mut().chain(&mut environment.traffic) {
             seed.has_retention = topics.iter().any(|topic| {
@@ -235,6 +243,12 @@ impl Environment {
             })?;
         }
         Ok(())
+    }
+
+    /// Returns the topic configs of the file that only other brokers support, each with the number
+    /// of topics that are created without it.
+    pub fn dropped_configs(&self) -> &BTreeMap<String, usize> {
+        &self.dropped_configs
     }
 
     /// Returns the users that are not created, because the file has no password for them.

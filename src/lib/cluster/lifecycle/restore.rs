@@ -24,6 +24,7 @@ use crate::cluster::{
     Process, Service, Snapshot, StagedData, Topic, error,
 };
 use crate::resources::entries::User;
+use crate::resources::topics::cap_replicas;
 use crate::types::BrokerId;
 use crate::types::files::BOOT;
 
@@ -86,6 +87,9 @@ impl Home {
             if !topics.iter().any(|saved| saved.name == topic.name) {
                 topics.push(topic);
             }
+        }
+        if let Some(state) = self.read()? {
+            cap_replicas(&mut topics, state.nodes.len());
         }
         Ok((Some(file), topics, environment))
     }

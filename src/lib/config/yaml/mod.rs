@@ -39,16 +39,31 @@ pub fn read_with<T>(
     seed.deserialize(&root).map_err(|error| explain(text, &root, &error))
 }
 
+/// Like [`read`], for a file that may have any number of documents. Empty ones are left out.
+pub fn read_all<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, String> {
+    let read = |root: &Node| T::deserialize(root).map_err(|error| explain(text, root, &error));
+    roots(text)?.iter().map(read).collect()
+}
+
 fn only_document(text: &str) -> Result<Node, String> {
-    let mut documents = documents(text)?.into_iter().filter(|document| !document.is_null());
-    let mut root = documents.next().unwrap_or_default();
+    let mut documents = roots(text)?.into_iter();
+    let root = documents.next().unwrap_or_default();
     if let Some(Node { line, .. }) = documents.next() {
         return Err(format!("more than one document: remove the '---' before line {line}"));
     }
-    if let Value::Map(entries) = &mut root.value {
-        entries.retain(|(key, _)| !key.text.starts_with(EXTENSION_PREFIX));
-    }
     Ok(root)
+}
+
+/// Returns the documents that are not empty, without their extension keys.
+fn roots(text: &str) -> Result<Vec<Node>, String> {
+    let mut roots = documents(text)?;
+    roots.retain(|root| !root.is_null());
+    for root in &mut roots {
+        if let Value::Map(entries) = &mut root.value {
+            entries.retain(|(key, _)| !key.text.starts_with(EXTENSION_PREFIX));
+        }
+    }
+    Ok(roots)
 }
 
 fn explain(text: &str, root: &Node, error: &deserializer::Error) -> String {

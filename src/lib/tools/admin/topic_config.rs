@@ -99,8 +99,8 @@ pub fn kafka_default(name: &str) -> Option<String> {
 /// booleans.
 pub fn values_equal(name: &str, one: &str, other: &str) -> bool {
     let value = |text| crate::config::check(Scope::Topic, name, text).ok();
-    let is_same_policy =
-        name == CLEANUP_POLICY && BTreeSet::from_iter(items(one)) == items(other).collect();
+    let is_same_policy = name == CLEANUP_POLICY
+        && BTreeSet::from_iter(items(one)) == BTreeSet::from_iter(items(other));
     items(one).eq(items(other))
         || is_same_policy
         || is_same_number(one.trim(), other.trim())
@@ -112,7 +112,7 @@ fn is_same_number(one: &str, other: &str) -> bool {
     if let (Ok(one), Ok(other)) = (one.parse::<i128>(), other.parse::<i128>()) {
         return one == other;
     }
-    one.parse::<f64>().is_ok_and(|one| other.parse() == Ok(one))
+    one.parse::<f64>().is_ok_and(|one| other.parse::<f64>() == Ok(one))
 }
 
 /// Returns whether a config affects which records a topic retains.

@@ -21,6 +21,8 @@ pub struct Declared {
     /// Each with the directory that its file is relative to.
     pub schemas: Option<Vec<(SchemaEntry, PathBuf)>>,
     pub local_keys: BTreeSet<&'static str>,
+    /// The users whose declared password cannot be read.
+    pub(super) unknown_passwords: BTreeSet<String>,
     /// The file that has each user's password.
     password_files: BTreeMap<String, PathBuf>,
 }
@@ -67,6 +69,21 @@ impl Declared {
             self.merge_schemas(schemas, file);
         }
         Ok(())
+    }
+
+    /// Forgets the passwords whose secrets are missing, for a plan that is not performed. It still
+    /// shows that they would be set. The arguments of `is_missing` are as in
+    /// [`Self::resolve_passwords`].
+    pub fn skip_passwords(&mut self, is_missing: &dyn Fn(&str, &Path) -> bool) {
+        for (name, user) in self.users.iter_mut().flatten() {
+            if let Some((password, file)) =
+                user.password.as_ref().zip(self.password_files.get(name))
+                && is_missing(password.reveal(), directory_of(file))
+            {
+                user.password = None;
+                self.unknown_passwords.insert(name.clone());
+            }
+        }
     }
 
     /// Replaces each password with the result of `resolve`, which receives it as written, and the

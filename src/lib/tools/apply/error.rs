@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use super::kind::Kind;
-use crate::client::ClientError;
+use crate::client::{ClientError, ErrorCode};
 use crate::registry::RegistryError;
 use crate::registry::serdes::SerdeError;
 use crate::tools::ToolError;
@@ -65,6 +65,35 @@ impl ApplyError {
 
     pub(super) fn hint(self, hint: impl Into<String>) -> ApplyError {
         ApplyError { hint: Some(hint.into()), ..self }
+    }
+
+    /// Returns the error of the request to a broker, if that is the cause.
+    pub(super) fn client_error(&self) -> Option<&ClientError> {
+        match &self.cause {
+            Cause::TopicRequest(error, _) => Some(error.as_ref()),
+            Cause::Tool(error) => error.client_error(),
+            Cause::Invalid
+            | Cause::Impossible
+            | Cause::LockedOut
+            | Cause::NoPassword
+            | Cause::Skipped
+            | Cause::MayNotAlterCluster
+            | Cause::NoController
+            | Cause::Schema(_) => None,
+        }
+    }
+
+    /// Returns whether the brokers' ACLs do not allow the change.
+    pub(super) fn is_denied(&self) -> bool {
+        matches!(self.cause, Cause::MayNotAlterCluster)
+            || matches!(
+                self.client_error().and_then(ClientError::code),
+                Some(
+                    ErrorCode::TopicAuthorizationFailed
+                        | ErrorCode::GroupAuthorizationFailed
+                        | ErrorCode::ClusterAuthorizationFailed
+                )
+            )
     }
 
     /// Prefixes the message with `context`.

@@ -5,12 +5,31 @@ use super::error::ApplyError;
 use super::kind::Kind;
 use super::selection::Selection;
 use super::{acls, limits, schemas, topics, users};
+use crate::client::ClientError;
 use crate::registry::RegistryClient;
 use crate::resources::{Resources, TopicMap};
-use crate::tools::Reporter;
 
-/// Sets the key of a kind that the brokers have.
+/// Sets the key of a kind that the brokers have. Brokers without the API for a kind have none of
+/// it.
 pub fn read(
+    file: &mut Resources,
+    kind: Kind,
+    connection: &dyn Connection,
+    selection: &Selection,
+) -> Result<(), ApplyError> {
+    let is_unsupported =
+        |error: &ApplyError| error.client_error().is_some_and(ClientError::is_unsupported);
+    match fetch(file, kind, connection, selection) {
+        // Every cluster has topics.
+        Err(error) if kind != Kind::Topics && is_unsupported(&error) => {
+            connection.reporter().info(&format!("these brokers have no API for {}", kind.key()));
+            Ok(())
+        }
+        fetched => fetched,
+    }
+}
+
+fn fetch(
     file: &mut Resources,
     kind: Kind,
     connection: &dyn Connection,
@@ -37,9 +56,8 @@ pub fn read_schemas(
     file: &mut Resources,
     registry: &RegistryClient,
     selection: &Selection,
-    reporter: &dyn Reporter,
 ) -> Result<(), ApplyError> {
-    file.schemas = unless_empty(schemas::export(registry, selection, reporter)?);
+    file.schemas = unless_empty(schemas::export(registry, selection)?);
     Ok(())
 }
 

@@ -67,7 +67,8 @@ pub fn plan<'a>(
     }
     let mut deleted_users = BTreeSet::new();
     if let Some(users) = &declared.users {
-        deleted_users = users::plan(&mut plan, users, pruned).map_err(reading(Kind::Users))?;
+        deleted_users = users::plan(&mut plan, users, &declared.unknown_passwords, pruned)
+            .map_err(reading(Kind::Users))?;
     }
     if params.keeps_acls_of_deleted_users {
         deleted_users.clear();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::connection::Connection;
-use super::error::ApplyError;
+use super::error::{ApplyError, Cause};
 use super::kind::Kind;
 
 /// The failure of each change of a stage that was not made, by its index.
@@ -37,13 +37,20 @@ pub struct Change {
     pub state: State,
     /// The result to show for [`State::Done`].
     pub done: &'static str,
+    /// Whether the change only sets a value that is already inherited. The cluster matches without
+    /// it, until someone changes the default.
+    pub is_in_effect: bool,
 }
 
 pub enum State {
     Planned,
     /// It is unknown whether the cluster differs, so nothing is changed.
     Unknown,
+    /// The cluster has something newer than the files, which no change takes back.
+    Undeclared,
     Validated,
+    /// The user of a dry run may not make the change, so the cluster has not checked it.
+    NotValidated,
     Done,
     Failed(ApplyError),
 }
@@ -78,6 +85,7 @@ impl Change {
             to,
             state: State::Planned,
             done: "done",
+            is_in_effect: false,
         }
     }
 
@@ -124,7 +132,12 @@ impl<'a> Plan<'a> {
     }
 
     pub fn has_changes(&self) -> bool {
-        self.changes().any(|change| !matches!(change.state, State::Unknown))
+        self.changes().next().is_some()
+    }
+
+    /// Returns the rows that keep the cluster from counting as a match.
+    pub fn differences(&self) -> impl Iterator<Item = &Change> {
+        self.changes().filter(|change| !change.is_in_effect)
     }
 
     pub fn has_failed(&self) -> bool {
@@ -134,7 +147,12 @@ impl<'a> Plan<'a> {
     pub fn failures(&self) -> impl Iterator<Item = &ApplyError> {
         self.changes().filter_map(|change| match &change.state {
             State::Failed(error) => Some(error),
-            State::Planned | State::Unknown | State::Validated | State::Done => None,
+            State::Planned
+            | State::Unknown
+            | State::Undeclared
+            | State::Validated
+            | State::NotValidated
+            | State::Done => None,
         })
     }
 
@@ -142,6 +160,15 @@ impl<'a> Plan<'a> {
     pub fn validate(&mut self) {
         for batch in self.stages.values_mut() {
             batch.run(true);
+        }
+    }
+
+    /// Like [`Self::validate`], for a plan that another user will perform. A change that this user
+    /// may not make is not a failure.
+    pub fn review(&mut self) {
+        self.validate();
+        for batch in self.stages.values_mut() {
+            batch.excuse_denied();
         }
     }
 
@@ -157,6 +184,26 @@ impl<'a> Plan<'a> {
 }
 
 impl Batch<'_> {
+    fn excuse_denied(&mut self) {
+        // One such failure stands for the whole batch.
+        let is_all_denied = self.changes.iter().any(|change| {
+            matches!(
+                change.state,
+                State::Failed(ApplyError { cause: Cause::MayNotAlterCluster, .. })
+            )
+        });
+        for change in &mut self.changes {
+            let is_denied = if let State::Failed(error) = &change.state {
+                error.is_denied()
+            } else {
+                is_all_denied && matches!(change.state, State::Validated)
+            };
+            if is_denied {
+                change.state = State::NotValidated;
+            }
+        }
+    }
+
     fn run(&mut self, dry_run: bool) {
         let mut failures = (self.send)(dry_run);
         for (index, change) in self.changes.iter_mut().enumerate() {

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::error::{ApplyError, Cause, failure};
-use super::plan::{Change, Failures, Plan, Stage};
+use super::plan::{Change, Failures, Plan, Stage, State};
 use super::selection::Selection;
 use crate::records::text::list_of;
 use crate::registry::declared::{DeclaredReference, DeclaredSchema, DeclaredText, Pin};
-use crate::registry::plan::{History, SchemaChange, SchemaPlan, SchemaStep, histories};
+use crate::registry::plan::{
+    History, SchemaChange, SchemaPlan, SchemaStep, histories, levels_in_effect,
+};
 use crate::registry::selectors::{SCHEMA_TYPES, parse_reference};
 use crate::registry::serdes::SchemaFile;
 use crate::registry::{
@@ -16,23 +18,36 @@ use crate::registry::{
 };
 use crate::resources::entries::SchemaEntry;
 use crate::schema::SchemaType;
-use crate::tools::Reporter;
 
-/// Returns each version of the selected subjects, and of those that they reference.
+/// The compatibility level of a registry that sets none.
+const DEFAULT_LEVEL: &str = "BACKWARD";
+
+/// Returns each version of the selected subjects, and of those that they reference. An inherited
+/// level is written like the subject's own, unless it is the default.
 pub fn export(
     registry: &RegistryClient,
     selection: &Selection,
-    reporter: &dyn Reporter,
 ) -> Result<Vec<SchemaEntry>, ApplyError> {
     let mut selected = registry.subjects(false)?;
     selected.retain(|subject| selection.has(subject));
     let subjects = with_references(registry, selected)?;
 
+    // Without its rule, producers would store the fields in clear text.
+    if let Some((subject, _)) = subjects.iter().find(|(_, history)| history.encrypts) {
+        let message = format!(
+            "subject '{subject}' has a rule that encrypts its data, which klog cannot export"
+        );
+        let error = ApplyError::new(Cause::Impossible, message);
+        return Err(error.hint("select the other subjects with a pattern"));
+    }
+    let in_effect =
+        levels_in_effect(registry, &Vec::from_iter(subjects.keys().map(String::as_str)))?;
+
     let mut entries = Vec::new();
-    for (subject, History { versions, level, encrypts }) in subjects {
-        if encrypts {
-            reporter.warn(&format!("the export lacks the encryption rules of subject '{subject}'"));
-        }
+    for ((subject, History { versions, level, .. }), in_effect) in
+        subjects.into_iter().zip(in_effect)
+    {
+        let level = level.or((in_effect != DEFAULT_LEVEL).then_some(in_effect));
         let latest = versions.last().map(|(version, _)| *version);
         for (version, text) in versions {
             let name = SCHEMA_TYPES.iter().find(|(_, known)| *known == text.schema_type);
@@ -172,7 +187,9 @@ pub fn plan<'a>(
         }
     }
 
-    plan.add(Stage::Schemas, schemas.steps.iter().map(change).collect(), move |dry_run| {
+    let mut changes = changes_of(registry, &schemas.steps)?;
+    changes.extend(undeclared_versions(declared, &schemas));
+    plan.add(Stage::Schemas, changes, move |dry_run| {
         let Some((index, error)) = (!dry_run).then(|| schemas.perform(registry).err()).flatten()
         else {
             return Failures::new();
@@ -199,6 +216,56 @@ pub fn plan<'a>(
         if dry_run { Failures::new() } else { delete(registry, &deleted) }
     });
     Ok(())
+}
+
+/// Returns the row of each step.
+fn changes_of(
+    registry: &RegistryClient,
+    steps: &[SchemaStep],
+) -> Result<Vec<Change>, RegistryError> {
+    let mut changes: Vec<Change> = steps.iter().map(change).collect();
+    let mut inheriting = Vec::new();
+    let mut subjects = Vec::new();
+    for (row, step) in changes.iter_mut().zip(steps) {
+        if matches!(step.change, SchemaChange::Level { from: None, .. }) {
+            inheriting.push(row);
+            subjects.push(step.subject.as_str());
+        }
+    }
+    for (row, level) in inheriting.into_iter().zip(levels_in_effect(registry, &subjects)?) {
+        row.is_in_effect = row.to == Some(level);
+    }
+    Ok(changes)
+}
+
+/// Returns a row for each subject whose latest version, which producers use, is not declared.
+/// Earlier versions are history that a file need not have.
+fn undeclared_versions(declared: &[DeclaredSchema], schemas: &SchemaPlan) -> Vec<Change> {
+    // An import names one version of a subject that others may own.
+    let texts = declared.iter().filter_map(|entry| entry.text.as_ref());
+    let imports: BTreeSet<usize> = texts
+        .flat_map(|text| &text.references)
+        .filter_map(|it| if let Pin::Entry(index) = it.pin { Some(index) } else { None })
+        .collect();
+    let mut newest: BTreeMap<&str, i32> = BTreeMap::new();
+    let mut owned = BTreeSet::new();
+    for (index, (entry, version)) in declared.iter().zip(&schemas.versions).enumerate() {
+        let Some(version) = *version else { continue };
+        let known = newest.entry(entry.subject.as_str()).or_default();
+        *known = version.max(*known);
+        if !imports.contains(&index) {
+            owned.insert(entry.subject.as_str());
+        }
+    }
+
+    let row = |subject: &str| {
+        let wanted = *newest.get(subject)?;
+        let latest = schemas.latest.get(subject).filter(|latest| **latest > wanted)?;
+        let from = Some(format!("version {latest}"));
+        let change = Change::new(subject, "latest", from, Some(format!("version {wanted}")));
+        Some(Change { state: State::Undeclared, ..change })
+    };
+    owned.into_iter().filter_map(row).collect()
 }
 
 fn change(SchemaStep { subject, change, problem }: &SchemaStep) -> Change {

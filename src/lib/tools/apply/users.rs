@@ -42,6 +42,7 @@ pub fn export(connection: &dyn Connection, selection: &Selection) -> Result<Vec<
 pub fn plan<'a>(
     plan: &mut Plan<'a>,
     declared: &'a BTreeMap<String, User>,
+    unknown_passwords: &BTreeSet<String>,
     pruned: Option<&Selection>,
 ) -> Result<BTreeSet<String>, ApplyError> {
     if declared.is_empty() && pruned.is_none() {
@@ -49,7 +50,7 @@ pub fn plan<'a>(
     }
     let connection = plan.connection;
     let existing = fetch(connection)?;
-    plan_passwords(plan, declared, &existing)?;
+    plan_passwords(plan, declared, unknown_passwords, &existing)?;
 
     let Some(selection) = pruned else { return Ok(BTreeSet::new()) };
     selection.note(declared.keys().map(String::as_str));
@@ -83,6 +84,7 @@ pub fn plan<'a>(
 fn plan_passwords<'a>(
     plan: &mut Plan<'a>,
     declared: &'a BTreeMap<String, User>,
+    unknown_passwords: &BTreeSet<String>,
     existing: &Existing,
 ) -> Result<(), ApplyError> {
     let connection = plan.connection;
@@ -98,12 +100,13 @@ fn plan_passwords<'a>(
     for ((name, user), has_password) in declared.iter().zip(compared) {
         let current = credentials_of(name);
         let wanted = wanted_credentials(user, current)?;
-        let mut change = match (current == wanted, &user.password, has_password) {
-            (true, None, _) | (true, _, Some(true)) => continue,
-            (true, Some(_), None) => {
+        let declares_password = user.password.is_some() || unknown_passwords.contains(name);
+        let mut change = match (current == wanted, declares_password, has_password) {
+            (true, false, _) | (true, _, Some(true)) => continue,
+            (true, true, None) => {
                 Change { state: State::Unknown, ..Change::new(name, "password", None, None) }
             }
-            (true, Some(_), Some(false)) => Change::new(name, "password", None, None),
+            (true, true, Some(false)) => Change::new(name, "password", None, None),
             (false, ..) if current.is_empty() => {
                 Change::new(name, "create", None, Some(describe(&wanted)))
             }
@@ -112,7 +115,7 @@ fn plan_passwords<'a>(
             }
         };
         let is_planned = matches!(change.state, State::Planned);
-        if is_planned && user.password.is_none() {
+        if is_planned && !declares_password {
             let failure = ApplyError::new(
                 Cause::NoPassword,
                 format!(
@@ -138,8 +141,9 @@ fn plan_passwords<'a>(
     if !replaced.is_empty() {
         plan.questions.push(format!("Replace the password of {}?", list_of(replaced)));
     }
+    let first = changes.iter().position(|change| matches!(change.state, State::Planned));
     plan.add(Stage::Users, changes, move |dry_run| {
-        let Some(first) = updates.iter().position(Option::is_some) else { return Failures::new() };
+        let Some(first) = first else { return Failures::new() };
         if dry_run {
             return check_may_alter(connection)
                 .into_values()

@@ -26,8 +26,8 @@ pub fn command() -> Subcommand {
     Subcommand::new("export", "Print topics, users, ACLs, quotas and schemas as YAML", run)
         .details(
             "The output is a cluster.yaml for 'klog apply' and 'klog cluster up'. It is sorted, and \
-             has neither defaults nor passwords. It leaves out the topics of brokers and other \
-             tools, as --prune does.\n\n\
+             has neither Kafka's defaults nor passwords. It leaves out the topics of brokers and \
+             other tools, as --prune does.\n\n\
              A pattern matches the name of a topic, user, group or subject, the resource name of an \
              ACL, or the user, client ID or address of a quota.",
         )
@@ -71,7 +71,7 @@ fn read_schemas(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     match session::registry::find(ctx, args.kinds.registry.registry.as_deref())? {
-        Some(registry) => export::read_schemas(file, &registry, selection, &ctx.out)?,
+        Some(registry) => export::read_schemas(file, &registry, selection)?,
         None => ctx.out.info("no schema registry is configured, so the export has no schemas"),
     }
     Ok(())

@@ -10,6 +10,7 @@ use klog::internal::tools::apply::{self, Change, Kind, Plan, PlanParams, Selecti
 use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs};
+use crate::cmd::cluster::secrets;
 use crate::cmd::plan::{confirm_plan, parse_prune};
 use crate::cmd::schema::RegistryArgs;
 use crate::command::{Resource, Scope, Subcommand};
@@ -30,10 +31,10 @@ struct KindArgs {
 
 #[derive(clap::Args)]
 struct ApplyArgs {
-    /// YAML file or directory, or - for stdin (repeatable)
+    /// YAML or JSON file, directory, or - for stdin (repeatable)
     ///
-    /// A later file overrides an earlier one, key by key. The files of a directory are read in the
-    /// order of their names.
+    /// A later file or document overrides an earlier one, key by key. The files of a directory and
+    /// its subdirectories are read in the order of their paths.
     #[arg(short, long, required = true)]
     file: Vec<PathBuf>,
     /// Delete what is not in the files
@@ -79,6 +80,8 @@ impl StepRow {
     fn of(change: &Change, result: &'static str) -> StepRow {
         let result = match change.state {
             State::Unknown => "not compared",
+            State::Undeclared => "not declared",
+            State::NotValidated => "not validated",
             State::Done => change.done,
             State::Planned | State::Validated | State::Failed(_) => result,
         };
@@ -128,7 +131,11 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
     let pruned = args.prune.as_deref().map(parse_prune).transpose()?;
     let pruned = pruned.as_ref();
-    let (declared, empty_file) = files::read(&args.file, &args.kinds.without)?;
+    let (mut declared, empty_file) = files::read(&args.file, &args.kinds.without, out)?;
+    if args.check || args.confirm.dry_run {
+        declared.skip_passwords(&secrets::is_missing);
+    }
+    declared.resolve_passwords(&secrets::substitute)?;
     if pruned.is_some()
         && let Some(file) = empty_file
     {
@@ -162,45 +169,70 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         out.warn(format!("nothing matches --prune '{pattern}'"));
     }
 
-    if plan.changes().any(|change| matches!(change.state, State::Unknown)) {
-        out.warn(
-            "a password that was not compared stays as it is; set it with 'klog user password'",
-        );
-    } else if !plan.has_changes() {
+    warn_unresolved(&plan, out);
+    let rows = Vec::from_iter(plan.differences());
+    if rows.is_empty() && (args.check || !plan.has_changes()) {
         out.info("no changes: the cluster already matches the files");
     }
     if args.check {
-        report(&plan, "differs", out)?;
-        return if plan.has_changes() { Err(SilentExit(FAILED).into()) } else { Ok(()) };
+        report(rows.iter().copied(), "differs", out)?;
+        return if rows.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) };
     }
     execute(&session, &mut plan, args.confirm)
 }
 
+/// Explains the rows for which the plan changes nothing.
+fn warn_unresolved(plan: &Plan<'_>, out: Output) {
+    if plan.changes().any(|change| matches!(change.state, State::Unknown)) {
+        out.warn(
+            "a password is not compared without its secret, or on a listener without SCRAM; it \
+             stays as it is, and 'klog user password' sets it",
+        );
+    }
+    if plan.changes().any(|change| matches!(change.state, State::Undeclared)) {
+        out.warn(
+            "a subject has a later version than the files; declare it, or remove it with \
+             'klog schema delete'",
+        );
+    }
+}
+
 /// Changes nothing unless the whole plan is valid and confirmed.
 fn execute(session: &Session, plan: &mut Plan<'_>, confirm: ConfirmArgs) -> anyhow::Result<()> {
-    plan.validate();
+    let out = session.out;
+    if confirm.dry_run {
+        plan.review();
+    } else {
+        plan.validate();
+    }
+    if plan.changes().any(|change| matches!(change.state, State::NotValidated)) {
+        out.warn("the cluster has not validated the changes that this user may not make");
+    }
     if plan.has_failed() {
-        let result = report(plan, "not done", session.out);
-        session.out.info("nothing was changed");
+        let result = report(plan.changes(), "not done", out);
+        out.info("nothing was changed");
         return result;
     }
     confirm_plan(session, plan, confirm, |change| StepRow::of(change, "planned"))?;
     if confirm.dry_run {
-        return report(plan, "would be done", session.out);
+        return report(plan.changes(), "would be done", out);
     }
     plan.perform(false);
-    report(plan, "not done", session.out)
+    report(plan.changes(), "not done", out)
 }
 
 /// Prints each change with its failure or its result. `pending` is that of a change not made.
-fn report(plan: &Plan<'_>, pending: &'static str, out: Output) -> anyhow::Result<()> {
+fn report<'a>(
+    changes: impl Iterator<Item = &'a Change>,
+    pending: &'static str,
+    out: Output,
+) -> anyhow::Result<()> {
     let mut report = Report::new(out, "steps");
-    for change in plan.changes() {
-        match &change.state {
-            State::Failed(failure) => report.fail(StepKey::of(change), failure.clone()),
-            State::Planned | State::Unknown | State::Validated | State::Done => {
-                report.add(StepRow::of(change, pending))
-            }
+    for change in changes {
+        if let State::Failed(failure) = &change.state {
+            report.fail(StepKey::of(change), failure.clone());
+        } else {
+            report.add(StepRow::of(change, pending));
         }
     }
     report.finish()

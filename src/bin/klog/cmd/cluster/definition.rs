@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use klog::cluster::{Environment, Home, PortChoice};
+use klog::cluster::{Environment, Home, PortChoice, Topic};
 use klog::internal::cluster::containers::compose::{self, Project, Summary};
 use klog::internal::cluster::{
     DEFAULT_NAME, Description, NODES_MAX, OptionChange, named_by_environment,
 };
 use klog::internal::config;
+use klog::internal::resources::cap_replicas;
 
 use super::compose::check_owner;
 use super::{NamedClusterArgs, select_home};
@@ -16,6 +17,7 @@ use crate::args::items;
 use crate::context::Context;
 use crate::error::Failure;
 use crate::output::Output;
+use crate::output::report::count_of;
 
 #[derive(clap::Args)]
 pub struct DefinitionArgs {
@@ -111,6 +113,12 @@ impl DefinitionArgs {
         if let users @ [_, ..] = &environment.users_without_password()[..] {
             out.warn(format!("users without a password are skipped: {}", users.join(", ")));
         }
+        for (name, topics_count) in environment.dropped_configs() {
+            let topics = count_of(*topics_count as u64, "topic");
+            out.warn(format!(
+                "{name} is dropped from {topics}, because only other brokers accept it"
+            ));
+        }
         Ok((description, environment, None))
     }
 
@@ -201,6 +209,17 @@ pub fn parse_node_count(text: &str) -> Result<usize, Failure> {
             "invalid value {text:?} for -n: expected a number of nodes from 1 to {NODES_MAX}"
         ))
     })
+}
+
+/// Fits the topics of a file to the cluster, which may be smaller than the one that it describes.
+pub fn fit_replicas(topics: &mut [Topic], nodes_count: usize, out: Output) {
+    let capped_count = cap_replicas(topics, nodes_count);
+    if capped_count > 0 {
+        out.warn(format!(
+            "the replication factor of {} is lowered to {nodes_count}, the number of nodes",
+            count_of(capped_count as u64, "topic")
+        ));
+    }
 }
 
 /// Warns about broker configs that the launcher overrides or cannot pass to the nodes.

@@ -24,3 +24,9 @@ pub fn substitute(password: &str, directory: &Path) -> Result<String, String> {
     }
     providers.substitute(password)
 }
+
+/// Returns whether a password references a secret that cannot be read. CI systems give a job that
+/// may not read a secret an empty one.
+pub fn is_missing(password: &str, directory: &Path) -> bool {
+    Providers::predeclared(directory).substitute(password).unwrap_or_default().is_empty()
+}

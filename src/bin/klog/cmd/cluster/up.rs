@@ -10,7 +10,9 @@ use klog::cluster::{
     Up, Watch,
 };
 use klog::internal::cluster::containers::compose::Summary;
-use klog::internal::cluster::{self, Change, DEFAULT_NAME, Description, ShutdownSignals, numbered};
+use klog::internal::cluster::{
+    self, Change, DEFAULT_NAME, Description, NODES_DEFAULT, ShutdownSignals, numbered,
+};
 use klog::internal::config::{self, ConfigError};
 use klog::internal::tools::admin::topic_config::lower_defaults;
 use klog::internal::tools::apply::raise_retention;
@@ -18,7 +20,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::compose::{self, ServiceRow};
-use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
+use super::definition::{DefinitionArgs, fit_replicas, parse_node_count, warn_ignored_configs};
 use super::run::{exit_status_suffix, log_tail_suffix};
 use super::services::ConnectionDetails;
 use super::{
@@ -331,10 +333,14 @@ fn plan(
     }
     description.settings.retain(|key, _| !unset.contains(key));
 
+    let nodes = args.nodes.map(numbered).or(description.nodes);
+    let nodes_count = nodes.as_ref().map(Vec::len).or(saved.map(|saved| saved.nodes.len()));
+    fit_replicas(&mut description.topics, nodes_count.unwrap_or(NODES_DEFAULT), out);
+
     Ok(Plan {
         home,
         program: current_exe()?,
-        nodes: args.nodes.map(numbered).or(description.nodes),
+        nodes,
         port: args.port.or(description.port),
         port_default: PortChoice::From(9092),
         data: args.data.clone().or(description.data),

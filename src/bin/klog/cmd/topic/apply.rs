@@ -104,7 +104,9 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     for pattern in pruned.iter().flat_map(Selection::unmatched) {
         out.warn(format!("no topic matches --prune '{pattern}'"));
     }
-    if !plan.has_changes() {
+    let is_shown = |change: &&Change| !(args.check && change.is_in_effect);
+    let has_rows = plan.changes().any(|change| is_shown(&change));
+    if !has_rows {
         out.info(format!(
             "no changes: topics already match {}",
             if path == "-" { "stdin" } else { path }
@@ -119,7 +121,7 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
 
     let mut report = Report::new(out, "steps");
-    for change in plan.changes() {
+    for change in plan.changes().filter(is_shown) {
         let step = StepKey::of(change);
         match &change.state {
             State::Failed(failure) => report.fail(step, failure.clone()),
@@ -127,7 +129,7 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
             State::Validated => report.add(StepRow { step, result: "would be done" }),
             State::Done => report.add(StepRow { step, result: change.done }),
             // A topic that failed may have been meant to replace this one.
-            State::Planned | State::Unknown => {
+            State::Planned | State::Unknown | State::Undeclared | State::NotValidated => {
                 let text = format!(
                     "topic '{}' was not deleted because an earlier step failed",
                     step.topic
@@ -137,5 +139,5 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     report.finish()?;
-    if args.check && plan.has_changes() { Err(SilentExit(FAILED).into()) } else { Ok(()) }
+    if args.check && has_rows { Err(SilentExit(FAILED).into()) } else { Ok(()) }
 }

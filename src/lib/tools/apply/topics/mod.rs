@@ -1,5 +1,6 @@
 //! Compares topics with their declarations.
 
+mod ignored;
 mod perform;
 mod step;
 
@@ -24,7 +25,8 @@ use crate::tools::admin::reassignment::Planner;
 use crate::tools::admin::retention::{self, LossCheck};
 use crate::tools::admin::state_topics;
 use crate::tools::admin::topic_config::{
-    effective, effective_after, overrides, policy_of, retains_less, values_equal,
+    effective, effective_after, is_override, policy_of, portable_overrides, retains_less,
+    values_equal,
 };
 use crate::types::{BrokerId, TopicName, TopicNameError};
 
@@ -82,7 +84,10 @@ pub fn plan(
             changes[index].state = State::Failed(failure);
         }
         plan.add(stage, changes, move |dry_run| {
-            let failures = perform::perform(connection, &steps, dry_run);
+            let mut failures = perform::perform(connection, &steps, dry_run);
+            if !dry_run {
+                connection.block_on(ignored::report(connection, &steps, &mut failures));
+            }
             // A real run validates first, and needs the notes only once.
             if dry_run == is_dry_run {
                 let done =
@@ -95,7 +100,7 @@ pub fn plan(
     Ok(())
 }
 
-/// Returns the selected topics, with the configs that are set on them.
+/// Returns the selected topics, with the configs that they need in another cluster.
 pub fn export(
     connection: &dyn Connection,
     selection: &Selection,
@@ -110,7 +115,10 @@ pub fn export(
             name: topic.name.to_string(),
             partitions: topic.partitions.len().try_into().ok(),
             replicas: factor.and_then(|factor| factor.try_into().ok()),
-            configs: configs.get(topic.name.as_str()).map(|all| overrides(all)).unwrap_or_default(),
+            configs: configs
+                .get(topic.name.as_str())
+                .map(|all| portable_overrides(all))
+                .unwrap_or_default(),
         }
     };
     Ok(names.iter().filter_map(|name| cluster.topics.get(name)).map(declaration).collect())
@@ -309,7 +317,8 @@ fn config_steps(
         let now = entry.and_then(|entry| entry.value.clone());
         // An inherited value changes with the broker config, so set it even if it is equal now.
         let is_own = entry.is_some_and(|entry| entry.source == ConfigSource::Topic);
-        if !is_own || !now.as_ref().is_some_and(|now| values_equal(name, now, value)) {
+        let is_in_effect = now.as_ref().is_some_and(|now| values_equal(name, now, value));
+        if !is_own || !is_in_effect {
             let retains_less =
                 now.as_ref().is_some_and(|now| retains_less(policy_of(entries), name, value, now));
             steps.push(Step::Set {
@@ -318,6 +327,7 @@ fn config_steps(
                 from: now,
                 to: value.clone(),
                 retains_less,
+                is_in_effect,
             });
         }
     }
@@ -325,9 +335,9 @@ fn config_steps(
         return steps;
     }
 
-    let own = entries.iter().filter(|entry| {
-        entry.source == ConfigSource::Topic && !wanted.configs.contains_key(&entry.name)
-    });
+    let own = entries
+        .iter()
+        .filter(|entry| is_override(entry) && !wanted.configs.contains_key(&entry.name));
     for entry in own {
         steps.push(Step::Unset {
             topic: topic.clone(),

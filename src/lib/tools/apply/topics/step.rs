@@ -24,6 +24,8 @@ pub enum Step {
         from: Option<String>,
         to: String,
         retains_less: bool,
+        /// Whether the topic already inherits this value.
+        is_in_effect: bool,
     },
     Unset {
         topic: TopicName,
@@ -112,6 +114,7 @@ impl Step {
     pub fn planned(&self) -> Change {
         let (what, from, to) = self.columns();
         let done = if matches!(self, Step::Replicas { .. }) { "moving" } else { "done" };
-        Change { done, ..Change::new(self.topic(), what, from, to) }
+        let is_in_effect = matches!(self, Step::Set { is_in_effect: true, .. });
+        Change { done, is_in_effect, ..Change::new(self.topic(), what, from, to) }
     }
 }

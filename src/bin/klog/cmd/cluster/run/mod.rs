@@ -10,7 +10,7 @@ use klog::cluster::{
 use klog::internal::cluster::{self, CommandOutcome, NODES_DEFAULT, ShutdownSignal, numbered};
 use klog::types::{BrokerId, TopicName};
 
-use super::definition::{DefinitionArgs, parse_node_count, warn_ignored_configs};
+use super::definition::{DefinitionArgs, fit_replicas, parse_node_count, warn_ignored_configs};
 use super::{current_exe, interruptible_by, parse_port, runtime, services};
 use crate::command::Subcommand;
 use crate::context::Context;
@@ -98,8 +98,9 @@ fn run(args: RunArgs, ctx: &Context) -> anyhow::Result<()> {
         out.record_warnings();
     }
 
-    let (description, environment) = args.definition.load(out)?;
+    let (mut description, environment) = args.definition.load(out)?;
     let nodes = plan_nodes(&args, description.nodes)?;
+    fit_replicas(&mut description.topics, nodes.len(), out);
     let topics = merge_topics(description.topics, args.topic);
 
     let temporary = TemporaryCluster::new()?;
