@@ -268,7 +268,7 @@ impl Scalars {
 /// How a payload becomes JSON.
 #[derive(Clone, Copy, Debug)]
 pub struct DecodeOptions<'a> {
-    /// The fields that the JSON must have. Avro skips the others.
+    /// The fields that the JSON must have. Avro and Protobuf skip the others.
     pub fields: &'a Fields,
     /// Whether bytes that are not UTF-8 become marks, from which [`Scalars::Marked`] and `unmark`
     /// restore them. Otherwise they become U+FFFD.

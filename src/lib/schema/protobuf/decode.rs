@@ -1,7 +1,8 @@
 //! Converts Protobuf's binary encoding to JSON text.
 //!
 //! Fields can occur in any order and more than once, so each message is first scanned into a sorted
-//! list of occurrences.
+//! list of occurrences. A field that the reader does not use is only checked, so a record has the same
+//! errors for every reader.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,19 +18,21 @@ use super::types::{Field, MessageType, Shape, TYPE_URL, Types, UNKNOWN_FIELDS, d
 use super::well_known::{self, JsonForm, ScalarForm};
 use crate::schema::decimal::Decimal;
 use crate::schema::json::{close, lossy_text, write_scalar};
-use crate::schema::{Anomaly, AnomalyKind, DataError, DecodeOptions, marks};
+use crate::schema::{Anomaly, AnomalyKind, DataError, DecodeOptions, Fields, marks};
 
 /// Field names and defaults make the JSON larger than the payload, by a factor that the schema
 /// chooses.
 const OUTPUT_BYTES_MAX: usize = 256 << 20;
 /// The position of a field that the schema does not declare. It sorts last.
 const UNKNOWN: usize = usize::MAX;
+/// A field with deeper messages is decoded even if it is unused, which checks the real limit.
+const SKIP_DEPTH_MAX: usize = 32;
 const TRUNCATED: &str = "truncated or invalid data";
 
 pub(super) fn decode(
     types: &Types,
     indexes: &[usize],
-    DecodeOptions { marks_invalid_utf8, .. }: DecodeOptions<'_>,
+    DecodeOptions { fields, marks_invalid_utf8 }: DecodeOptions<'_>,
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<Anomaly>, DataError> {
@@ -38,7 +41,7 @@ pub(super) fn decode(
     let out_len_max = out.len() + OUTPUT_BYTES_MAX;
     let mut decoder =
         Decoder { types, stack, out, out_len_max, marks_invalid_utf8, wrong_wire_type: None };
-    decoder.message(types.at(indexes)?, 0..1, 0)?;
+    decoder.message(types.at(indexes)?, 0..1, fields, 0)?;
     Ok(decoder.wrong_wire_type.map(|error| Anomaly { kind: AnomalyKind::WireType, error }))
 }
 
@@ -73,6 +76,7 @@ impl<'a> Decoder<'a> {
         &mut self,
         message: &MessageType,
         parts: Span,
+        used: &Fields,
         depth: usize,
     ) -> Result<(), DataError> {
         let all = self.scan(message, parts)?;
@@ -81,15 +85,15 @@ impl<'a> Decoder<'a> {
         let form = if last == Some(UNKNOWN) { JsonForm::Object } else { message.form };
         match form {
             JsonForm::Unwrapped | JsonForm::Value => {
-                self.field(&message.fields[last.unwrap_or(0)], all.clone(), depth)?
+                self.field(&message.fields[last.unwrap_or(0)], all.clone(), &Fields::All, depth)?
             }
             JsonForm::Scalar(form) => {
                 let written = self.scalar_message(form, &all);
                 if written.is_none() {
-                    self.object(message, all.clone(), depth)?;
+                    self.object(message, all.clone(), used, depth)?;
                 }
             }
-            JsonForm::Object => self.object(message, all.clone(), depth)?,
+            JsonForm::Object => self.object(message, all.clone(), used, depth)?,
             JsonForm::Any => {
                 self.out.push(b'{');
                 self.any(message, &all, depth)?;
@@ -102,9 +106,15 @@ impl<'a> Decoder<'a> {
 
     /// Writes a message as an object of its fields.
     #[inline]
-    fn object(&mut self, message: &MessageType, all: Span, depth: usize) -> Result<(), DataError> {
+    fn object(
+        &mut self,
+        message: &MessageType,
+        all: Span,
+        used: &Fields,
+        depth: usize,
+    ) -> Result<(), DataError> {
         self.out.push(b'{');
-        self.members(message, all, depth)?;
+        self.members(message, all, used, depth)?;
         close(b'}', self.out);
         Ok(())
     }
@@ -153,10 +163,9 @@ impl<'a> Decoder<'a> {
         number: u32,
         wire_type: WireType,
     ) -> Option<usize> {
-        let position = message.fields.binary_search_by_key(&number, |field| field.number).ok()?;
+        let position = message.position_of(number)?;
         let field = &message.fields[position];
-        let may_be_packed = field.is_repeated() && field.wire_type != WireType::StartGroup;
-        if wire_type == field.wire_type || may_be_packed && wire_type == WireType::LengthDelimited {
+        if field.accepts(wire_type) {
             return Some(position);
         }
         if self.wrong_wire_type.is_none() {
@@ -206,6 +215,7 @@ impl<'a> Decoder<'a> {
         &mut self,
         message: &MessageType,
         mut rest: Span,
+        used: &Fields,
         depth: usize,
     ) -> Result<(), DataError> {
         let mut always_set = message.always_set.iter().copied().peekable();
@@ -218,15 +228,27 @@ impl<'a> Decoder<'a> {
                 return Err(field.missing());
             }
             rest.start = occurrences.end;
+            let used = used.member(&field.name);
+            // A field that may be invalid is decoded, which also finds the words for an error.
+            if used.is_none()
+                && self.stack[occurrences.clone()]
+                    .iter()
+                    .all(|occurrence| is_valid(self.types, field, occurrence, depth))
+            {
+                continue;
+            }
             self.key(&field.name);
             let had_anomaly = self.wrong_wire_type.is_some();
-            self.field(field, occurrences, depth).map_err(|error| error.in_field(&field.name))?;
+            self.field(field, occurrences, used.unwrap_or(&Fields::All), depth)
+                .map_err(|error| error.in_field(&field.name))?;
             if !had_anomaly && let Some(error) = self.wrong_wire_type.take() {
                 self.wrong_wire_type = Some(error.in_field(&field.name));
             }
             self.out.push(b',');
         }
-        self.unknown(rest);
+        if !rest.is_empty() && used.member(UNKNOWN_FIELDS).is_some() {
+            self.unknown(rest);
+        }
         Ok(())
     }
 
@@ -239,19 +261,31 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn field(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
+    fn field(
+        &mut self,
+        field: &Field,
+        occurrences: Span,
+        used: &Fields,
+        depth: usize,
+    ) -> Result<(), DataError> {
         match field.shape {
             Shape::Implicit | Shape::Optional | Shape::Required => {
-                self.value(field, occurrences, depth)
+                self.value(field, occurrences, used, depth)
             }
-            Shape::List | Shape::PackedList => self.list(field, occurrences, depth),
+            Shape::List | Shape::PackedList => self.list(field, occurrences, used.items(), depth),
             Shape::Map => self.map(self.types.entry_of(field), occurrences, depth),
         }
     }
 
-    fn value(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
+    fn value(
+        &mut self,
+        field: &Field,
+        occurrences: Span,
+        used: &Fields,
+        depth: usize,
+    ) -> Result<(), DataError> {
         match self.types.of(field) {
-            Some(message) => self.message(message, occurrences, depth)?,
+            Some(message) => self.message(message, occurrences, used, depth)?,
             None => write_value(field, self.last(occurrences), self.marks_invalid_utf8, self.out)?,
         }
         self.check_size()
@@ -265,12 +299,18 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn list(&mut self, field: &Field, occurrences: Span, depth: usize) -> Result<(), DataError> {
+    fn list(
+        &mut self,
+        field: &Field,
+        occurrences: Span,
+        used: &Fields,
+        depth: usize,
+    ) -> Result<(), DataError> {
         self.out.push(b'[');
         for (index, at) in occurrences.enumerate() {
             let Occurrence { is_packed, mut bytes, .. } = self.stack[at];
             if !is_packed {
-                self.value(field, at..at + 1, depth).map_err(|error| error.in_item(index))?;
+                self.value(field, at..at + 1, used, depth).map_err(|error| error.in_item(index))?;
                 self.out.push(b',');
             }
             while is_packed && !bytes.is_empty() {
@@ -296,16 +336,16 @@ impl<'a> Decoder<'a> {
         for at in occurrences {
             let all = self.scan(entry, at..at + 1)?;
             let start = self.out.len();
-            self.value(&entry.fields[0], self.find(&all, 0), depth)?;
+            self.value(&entry.fields[0], self.find(&all, 0), &Fields::All, depth)?;
             if entry.fields[0].kind != Kind::String {
                 self.out.insert(start, b'"');
                 self.out.push(b'"');
             }
             let key = start + 1..self.out.len() - 1;
             self.out.push(b':');
-            self.value(&entry.fields[1], self.find(&all, 1), depth).map_err(|error| {
-                error.in_field(&String::from_utf8_lossy(&self.out[key.clone()]))
-            })?;
+            self.value(&entry.fields[1], self.find(&all, 1), &Fields::All, depth).map_err(
+                |error| error.in_field(&String::from_utf8_lossy(&self.out[key.clone()])),
+            )?;
             self.out.push(b',');
             members.push(MapMember { key, text: start..self.out.len() });
             self.stack.truncate(all.start);
@@ -324,11 +364,11 @@ impl<'a> Decoder<'a> {
         match self.types.by_url(&String::from_utf8_lossy(url.bytes)) {
             Some(message) if message.form == JsonForm::Object => {
                 let all = self.scan(message, content)?;
-                self.members(message, all, depth)?;
+                self.members(message, all, &Fields::All, depth)?;
             }
             Some(message) => {
                 self.key("value");
-                self.message(message, content, depth)?;
+                self.message(message, content, &Fields::All, depth)?;
             }
             None => self.unknown(content),
         }
@@ -360,7 +400,54 @@ impl<'a> Decoder<'a> {
     }
 }
 
+/// Returns true if a quick test shows that a value decodes without an error or an anomaly.
+#[inline(always)]
+fn is_valid(types: &Types, field: &Field, value: &Occurrence<'_>, depth: usize) -> bool {
+    let mut bytes = value.bytes;
+    if value.is_packed {
+        while !bytes.is_empty() {
+            if read(&mut bytes, field.number, field.wire_type).is_none() {
+                return false;
+            }
+        }
+        return true;
+    }
+    if let Some(message) = types.of(field) {
+        // An entry without a value has an empty message, which lacks its required fields.
+        let entry_value =
+            if field.shape == Shape::Map { types.of(&message.fields[1]) } else { None };
+        return entry_value.is_none_or(|value| value.required.is_empty())
+            && is_valid_message(types, message, bytes, depth + 1);
+    }
+    let is_text = field.requires_utf8 && matches!(field.kind, Kind::String);
+    !is_text || bytes.is_ascii() || str::from_utf8(bytes).is_ok()
+}
+
+/// Like [`is_valid`], for the encoding of a message.
+fn is_valid_message(types: &Types, message: &MessageType, mut input: &[u8], depth: usize) -> bool {
+    if depth > SKIP_DEPTH_MAX || message.form == JsonForm::Any {
+        return false;
+    }
+    // Writers keep the fields in order, so the required ones are awaited one by one.
+    let mut required = message.required.as_slice();
+    while !input.is_empty() {
+        let Ok((number, wire_type)) = decode_key(&mut input) else { return false };
+        let Some(mut value) = read(&mut input, number, wire_type) else { return false };
+        let Some(position) = message.position_of(number) else { continue };
+        let field = &message.fields[position];
+        value.is_packed = wire_type != field.wire_type;
+        if !field.accepts(wire_type) || !is_valid(types, field, &value, depth) {
+            return false;
+        }
+        if required.first() == Some(&position) {
+            required = &required[1..];
+        }
+    }
+    required.is_empty()
+}
+
 /// Reads the value that follows a field's key.
+#[inline(always)]
 fn read<'a>(input: &mut &'a [u8], number: u32, wire_type: WireType) -> Option<Occurrence<'a>> {
     let mut value = Occurrence::default();
     match wire_type {

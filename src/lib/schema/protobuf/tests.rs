@@ -5,7 +5,7 @@ use prost_reflect::DynamicMessage;
 use prost_reflect::prost::Message;
 
 use super::*;
-use crate::schema::SchemaType;
+use crate::schema::{Fields, SchemaType};
 
 const ALL_TYPES: &str = r#"syntax = "proto3"; package t;
     import "google/protobuf/any.proto"; import "google/protobuf/duration.proto"; import "google/protobuf/field_mask.proto";
@@ -142,6 +142,78 @@ fn merged_and_damaged_payloads_agree_with_the_oracle() {
         }
     }
     assert!(accepted > 600, "{accepted}");
+}
+
+/// Returns a choice among the members of a value.
+fn some_fields(value: &serde_json::Value, rng: &mut fastrand::Rng) -> Fields {
+    let mut fields = Fields::NONE;
+    if rng.u8(..8) == 0 {
+        return Fields::All;
+    }
+    for (name, member) in value.as_object().into_iter().flatten() {
+        if rng.bool() {
+            fields.add_child(Some(name.as_str())).add(&some_fields(member, rng));
+        }
+    }
+    for item in value.as_array().into_iter().flatten() {
+        fields.add_child(None).add(&some_fields(item, rng));
+    }
+    fields
+}
+
+/// Removes the members that `fields` does not use.
+fn prune(value: &mut serde_json::Value, fields: &Fields) {
+    if let Some(members) = value.as_object_mut() {
+        members.retain(|name, _| fields.member(name).is_some());
+        for (name, member) in members {
+            prune(member, fields.member(name).unwrap());
+        }
+    }
+    for item in value.as_array_mut().into_iter().flatten() {
+        prune(item, fields.items());
+    }
+}
+
+#[test]
+fn unused_fields_change_neither_the_others_nor_the_errors() {
+    const NESTED: &str = "message Outer { optional Inner one = 1; repeated Inner many = 2; \
+        map<int32, Inner> by_id = 3; repeated group Line = 7 { required int32 n = 1; } } \
+        message Inner { required int32 a = 1; repeated fixed32 b = 2 [packed = true]; \
+        required string c = 3; }";
+    const NESTED_VALUES: &[&str] = &[
+        r#"{"one":{"a":1,"b":[1,2],"c":"x"},"many":[{"a":2,"c":""}],"line":[{"n":1}]}"#,
+        r#"{"by_id":{"1":{"a":1,"c":"x"}},"@unknown":"mAYB"}"#,
+    ];
+    let mut rng = fastrand::Rng::with_seed(2);
+    for (text, values) in [(ALL_TYPES, VALUES), (NESTED, NESTED_VALUES)] {
+        let schema = parse(text);
+        let payloads = Vec::from_iter(values.iter().map(|json| encode(&schema, json).unwrap()));
+        let decode_only = |fields: &Fields, payload: &[u8]| {
+            let mut out = Vec::new();
+            let options = DecodeOptions { fields, marks_invalid_utf8: false };
+            let outcome = schema.decode_with(options, payload, &mut out);
+            let anomaly = outcome.map(|anomaly| anomaly.map(|it| it.error.to_string()));
+            let value: serde_json::Value = serde_json::from_slice(&out).unwrap_or_default();
+            (anomaly.map_err(|error| error.to_string()), value)
+        };
+        let (_, nothing) = decode_only(&Fields::NONE, &payloads[0]);
+        assert_eq!(nothing.to_string(), "{}");
+
+        for _ in 0..3000 {
+            let mut payload: Vec<u8> =
+                (0..2).flat_map(|_| rng.choice(&payloads).unwrap().clone()).collect();
+            for _ in 0..rng.u8(..3) {
+                let at = rng.usize(..payload.len());
+                payload[at] = if rng.bool() { rng.u8(..) } else { rng.u8(..0x30) };
+            }
+            let (expected, mut whole) = decode_only(&Fields::All, &payload);
+            let fields = some_fields(&whole, &mut rng);
+            let (outcome, mut part) = decode_only(&fields, &payload);
+            prune(&mut whole, &fields);
+            prune(&mut part, &fields);
+            assert_eq!((outcome, part), (expected, whole), "{fields:?} of {payload:?}");
+        }
+    }
 }
 
 #[test]

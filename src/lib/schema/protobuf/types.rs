@@ -139,6 +139,17 @@ macro_rules! convert_field {
 }
 
 impl MessageType {
+    /// Returns the position in `fields` of the field with this number.
+    #[inline]
+    pub fn position_of(&self, number: u32) -> Option<usize> {
+        // Most messages number their fields from 1 without a gap.
+        let usual = (number as usize).wrapping_sub(1);
+        if self.fields.get(usual).is_some_and(|field| field.number == number) {
+            return Some(usual);
+        }
+        self.fields.binary_search_by_key(&number, |field| field.number).ok()
+    }
+
     fn new(message: &MessageDescriptor, positions: &HashMap<String, usize>) -> MessageType {
         let mut fields: Vec<(Field, String)> = Vec::new();
         for field in message.fields() {
@@ -175,6 +186,13 @@ impl MessageType {
 impl Field {
     pub fn is_repeated(&self) -> bool {
         matches!(self.shape, Shape::List | Shape::PackedList | Shape::Map)
+    }
+
+    /// Returns whether this is the wire type of one value, or of packed ones.
+    #[inline]
+    pub fn accepts(&self, wire_type: WireType) -> bool {
+        let may_be_packed = self.is_repeated() && self.wire_type != WireType::StartGroup;
+        wire_type == self.wire_type || may_be_packed && wire_type == WireType::LengthDelimited
     }
 
     pub fn is_null_value(&self) -> bool {

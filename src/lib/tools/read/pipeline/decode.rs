@@ -402,7 +402,7 @@ impl PartDecoder {
             self.state = self.decode(record, options, policy, problems);
             self.is_partial = !is_whole
                 && matches!(self.state, State::Decoded(decoded)
-                    if decoded.schema.is_none_or(|(language, _)| language == SchemaType::Avro));
+                    if decoded.schema.is_none_or(|(language, _)| language != SchemaType::Json));
         }
         let error = match &self.state {
             State::Failed(error) => policy.error(&format!("the {part}"), record, error),
