@@ -1,29 +1,17 @@
-//! Writes records and JSON values as CSV, for a spreadsheet or for a database.
+//! Writes rows as a CSV table, for a spreadsheet or for a database.
 
-use std::borrow::Cow;
 use std::collections::HashMap;
+use std::ops::Range;
 
-use super::json;
+use super::csv_rows::{CsvCells, CsvRows, RECORD_COLUMNS, RowKind};
 use super::record::RecordView;
 use super::terminal::Rendering;
 use super::text::excerpt;
-use super::time::format_time;
 
-const RECORD_COLUMNS: [&str; 7] =
-    ["topic", "partition", "offset", "timestamp", "key", "value", "headers"];
 /// The memory for the rows that are held back to find the columns.
 const HELD_BYTES_MAX: usize = 32 << 20;
 /// The width of an Excel sheet. Objects that are keyed by ids would otherwise have no limit.
 const COLUMNS_MAX: usize = 16_384;
-
-/// How cells are written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CsvCells {
-    /// A formula gets a leading apostrophe, and bytes that are not UTF-8 are escaped.
-    Spreadsheet,
-    /// Byte for byte. An empty string is quoted, which tells it from null.
-    Exact,
-}
 
 /// Writes the rows of one table. Null is an empty cell.
 #[derive(Debug)]
@@ -41,6 +29,8 @@ pub struct CsvWriter {
     held_text: Vec<u8>,
     held_rows: Vec<HeldRow>,
     is_full: bool,
+    /// Where each cell of the current row is in its [`CsvRows`], in the order of the columns.
+    positions: Vec<Range<usize>>,
 }
 
 /// The field names of the objects, in the order of their first appearance.
@@ -58,8 +48,6 @@ struct HeldRow {
     columns_count: usize,
 }
 
-type Cell<'a> = Option<Cow<'a, [u8]>>;
-
 impl CsvWriter {
     /// Creates a writer. The header, if wanted, is written with the first row.
     pub fn new(with_header: bool, cells: CsvCells, rendering: Rendering) -> CsvWriter {
@@ -74,6 +62,7 @@ impl CsvWriter {
             held_text: Vec::new(),
             held_rows: Vec::new(),
             is_full: false,
+            positions: Vec::new(),
         }
     }
 
@@ -97,7 +86,7 @@ impl CsvWriter {
         self.are_columns_fixed = true;
         if self.needs_header {
             self.needs_header = false;
-            self.write_row(out, self.columns.names.iter().map(Some));
+            self.write_header(out, &self.columns.names);
         }
         let (text, rows) = self.take_held();
         let mut text_start = 0;
@@ -126,54 +115,62 @@ impl CsvWriter {
 
     /// Appends a record with its metadata.
     pub fn write_record(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>) {
-        if self.needs_header {
-            self.needs_header = false;
-            self.write_row(out, RECORD_COLUMNS.map(Some));
-        }
-        let headers = record.headers.iter().map(|header| {
-            header.value.map_or(header.name.to_vec(), |value| [header.name, b"=", value].concat())
-        });
-        let headers = headers.collect::<Vec<_>>().join(&b',');
-        let metadata = [
-            record.topic,
-            &record.partition.to_string(),
-            &record.offset.to_string(),
-            &format_time(record.timestamp),
-        ];
-        let has_headers = !record.headers.is_empty();
-        let contents = [record.key, record.value, has_headers.then_some(&headers[..])];
-        self.write_row(out, metadata.map(|text| Some(text.as_bytes())).into_iter().chain(contents));
+        let mut rows = CsvRows::new(self.cells);
+        rows.push_record(record);
+        self.write_rows(out, &rows, 0..1).expect("only the row of a value can fail");
     }
 
-    /// Appends compact JSON as a row: an object by field name, an array by position, and any other
-    /// value as one cell.
+    /// Appends compact JSON as a row. Fails like [`CsvWriter::write_rows`].
+    pub fn write_json(&mut self, out: &mut Vec<u8>, value: &[u8]) -> Result<(), String> {
+        let mut rows = CsvRows::new(self.cells);
+        rows.push_json(value)?;
+        self.write_rows(out, &rows, 0..rows.count())
+    }
+
+    /// Appends some of the rows: that of an object by field name, and any other by position.
     ///
     /// Fails if an object has a new field after the columns are fixed, or if only some rows are
     /// objects.
-    pub fn write_json(&mut self, out: &mut Vec<u8>, value: &[u8]) -> Result<(), String> {
-        if !json::is_valid(value) {
-            return Err(format!("{} is not valid JSON", excerpt(value)));
+    pub fn write_rows(
+        &mut self,
+        out: &mut Vec<u8>,
+        rows: &CsvRows,
+        indexes: Range<usize>,
+    ) -> Result<(), String> {
+        for index in indexes {
+            self.write_row(out, rows, index)?;
         }
-        let cells = match value.first() {
-            Some(b'{') => self.object_cells(value)?,
-            Some(b'[') => json::children(value).map(cell_of).collect(),
-            // A tombstone must not push the header down.
-            Some(b'n') => return Ok(()),
-            _ => vec![cell_of(value)],
-        };
-        let is_object = value.starts_with(b"{");
-        if *self.has_objects.get_or_insert(is_object) != is_object {
+        Ok(())
+    }
+
+    fn write_row(&mut self, out: &mut Vec<u8>, rows: &CsvRows, row: usize) -> Result<(), String> {
+        let kind = rows.kind(row);
+        let is_object = kind == RowKind::Object;
+        self.positions.clear();
+        if is_object {
+            self.arrange_by_name(rows, row)?;
+        } else {
+            self.positions.extend(rows.cells(row).map(|(_, position)| position));
+        }
+        if kind == RowKind::Record {
+            if self.needs_header {
+                self.needs_header = false;
+                self.write_header(out, &RECORD_COLUMNS);
+            }
+        } else if *self.has_objects.get_or_insert(is_object) != is_object {
             return Err("only some results are objects, so the others have no columns; end the \
                         expression with '| objects' to leave those out"
                 .to_owned());
         }
         if self.are_columns_fixed || !is_object {
-            self.write_row(out, cells);
+            let start = out.len();
+            join(out, rows, &self.positions);
+            self.end_row(out, start);
             return Ok(());
         }
 
         let columns_count = self.columns.names.len();
-        self.cells.write_all(&mut self.held_text, cells);
+        join(&mut self.held_text, rows, &self.positions);
         let end = self.held_text.len();
         self.held_rows.push(HeldRow { end, columns_count });
         // A row may still get a comma for each column.
@@ -185,37 +182,39 @@ impl CsvWriter {
         Ok(())
     }
 
-    fn object_cells<'a>(&mut self, object: &'a [u8]) -> Result<Vec<Cell<'a>>, String> {
+    /// Fills [`CsvWriter::positions`] for an object, and adds its new fields to the columns.
+    fn arrange_by_name(&mut self, rows: &CsvRows, row: usize) -> Result<(), String> {
         let Columns { names, indexes } = &mut self.columns;
-        let mut cells = vec![None; names.len()];
-        for (position, (name, value)) in json::members(object).enumerate() {
-            let index = if names.get(position).is_some_and(|column| **column == *name) {
-                position
-            } else if let Some(index) = indexes.get(&*name) {
+        self.positions.resize(names.len(), 0..0);
+        for (number, (name, position)) in rows.cells(row).enumerate() {
+            let index = if names.get(number).is_some_and(|column| column == name) {
+                number
+            } else if let Some(index) = indexes.get(name) {
                 *index
             } else if self.are_columns_fixed {
-                let name = excerpt(&name);
+                let name = excerpt(name);
                 return Err(format!("field '{name}' is not among the columns of the first rows"));
             } else if names.len() == COLUMNS_MAX {
                 return Err(format!("the rows have more than {COLUMNS_MAX} different fields"));
             } else {
                 indexes.insert(name.to_vec(), names.len());
-                names.push(name.into_owned());
-                cells.push(None);
+                names.push(name.to_vec());
+                self.positions.push(0..0);
                 names.len() - 1
             };
-            cells[index] = cell_of(value);
+            self.positions[index] = position;
         }
-        Ok(cells)
+        Ok(())
     }
 
-    fn write_row(
-        &self,
-        out: &mut Vec<u8>,
-        cells: impl IntoIterator<Item = Option<impl AsRef<[u8]>>>,
-    ) {
+    fn write_header(&self, out: &mut Vec<u8>, names: &[impl AsRef<[u8]>]) {
         let start = out.len();
-        self.cells.write_all(out, cells);
+        for (index, name) in names.iter().enumerate() {
+            if index > 0 {
+                out.push(b',');
+            }
+            self.cells.write(out, name.as_ref());
+        }
         self.end_row(out, start);
     }
 
@@ -231,73 +230,11 @@ impl CsvWriter {
     }
 }
 
-impl CsvCells {
-    fn write_all(
-        self,
-        out: &mut Vec<u8>,
-        cells: impl IntoIterator<Item = Option<impl AsRef<[u8]>>>,
-    ) {
-        for (index, cell) in cells.into_iter().enumerate() {
-            if index > 0 {
-                out.push(b',');
-            }
-            if let Some(cell) = cell {
-                self.write(out, cell.as_ref());
-            }
+fn join(out: &mut Vec<u8>, rows: &CsvRows, positions: &[Range<usize>]) {
+    for (index, position) in positions.iter().enumerate() {
+        if index > 0 {
+            out.push(b',');
         }
-    }
-
-    fn write(self, out: &mut Vec<u8>, cell: &[u8]) {
-        // Some locales split rows at semicolons, and tabs are a common import setting. PostgreSQL
-        // ends its input at an unquoted `\.`.
-        let needs_quotes =
-            cell.iter().any(|byte| matches!(byte, b',' | b';' | b'\t' | b'"' | b'\n' | b'\r'))
-                || self == CsvCells::Exact && matches!(cell, b"" | b"\\.");
-        if needs_quotes {
-            out.push(b'"');
-        }
-        // An apostrophe makes a formula text (CWE-1236).
-        if self == CsvCells::Spreadsheet && is_formula(cell) {
-            out.push(b'\'');
-        }
-        for part in cell.split_inclusive(|byte| *byte == b'"') {
-            match self {
-                CsvCells::Exact => out.extend_from_slice(part),
-                CsvCells::Spreadsheet => write_utf8(out, part),
-            }
-            if part.ends_with(b"\"") {
-                out.push(b'"');
-            }
-        }
-        if needs_quotes {
-            out.push(b'"');
-        }
-    }
-}
-
-fn cell_of(value: &[u8]) -> Cell<'_> {
-    json::content(value).unwrap_or(Some(value.into()))
-}
-
-/// Returns whether a spreadsheet would evaluate the cell. An import may drop leading spaces and
-/// control characters. A sign starts no formula if no operator, name or call follows it.
-fn is_formula(cell: &[u8]) -> bool {
-    let start = cell.iter().position(|byte| *byte > b' ').unwrap_or(cell.len());
-    let is_digits =
-        |text: &[u8]| text.iter().all(|it| matches!(it, b'0'..=b'9' | b'.' | b',' | b' '));
-    match &cell[start..] {
-        [b'=' | b'@', ..] => true,
-        [b'+' | b'-', rest @ ..] => {
-            let is_number = rest.first().is_some_and(u8::is_ascii_digit) && json::is_valid(rest);
-            !is_number && !is_digits(rest)
-        }
-        _ => false,
-    }
-}
-
-fn write_utf8(out: &mut Vec<u8>, bytes: &[u8]) {
-    for chunk in bytes.utf8_chunks() {
-        out.extend_from_slice(chunk.valid().as_bytes());
-        out.extend(chunk.invalid().escape_ascii());
+        out.extend_from_slice(rows.text(position.clone()));
     }
 }

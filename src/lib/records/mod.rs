@@ -4,6 +4,7 @@ pub mod binary_headers;
 pub mod canonical_json;
 pub mod command_line;
 pub mod csv_output;
+pub mod csv_rows;
 mod dates;
 pub(crate) mod error;
 pub mod escape;

@@ -105,6 +105,32 @@ fn jq_output_keeps_its_order_and_stops_at_the_limit_or_error() {
 }
 
 #[test]
+fn csv_rows_keep_their_order_and_get_the_columns_of_later_ones() {
+    let node = Node::start();
+    let line = |number: usize| match number {
+        20_000 => r#"{"late":[1,"a"],"id":20000}"#.to_owned(),
+        25_000 => "[1]".to_owned(),
+        _ => document(number),
+    };
+    ok(&node, &["produce", "t"], joined(0..COUNT, line).as_bytes());
+    let table = |end: usize| {
+        let row = |number: usize| match number {
+            20_000 => r#"20000,,"[1,""a""]""#.to_owned(),
+            _ => format!("{number},\"x,{{y}}\n{number},z, and some more text\","),
+        };
+        format!("id,note,late\n{}", joined((0..end).filter(|number| *number != 25_000), row))
+    };
+    let consume = ["consume", "t", "-e", "--jq", ".value", "--output", "csv"];
+    let skipping = [&consume[..], &["--on-error", "skip"]].concat();
+    for (args, end) in [(&consume[..], 25_000), (&skipping[..], COUNT)] {
+        let output = klog(&node, args, b"");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(errors.contains("offset 25000: only some results are objects"), "{errors}");
+        assert_same(&output.stdout, &table(end));
+    }
+}
+
+#[test]
 fn a_group_resumes_after_the_last_record_that_was_formatted_ahead() {
     let node = Node::start();
     ok(&node, &["produce", "t"], joined(0..COUNT, document).as_bytes());

@@ -17,7 +17,8 @@ use crate::console::scan::query::{
     Cursor, RecordQuery, Resolved, SELECTION, WINDOW, format_cursor, parse_cursor,
 };
 use crate::console::scan::{self, Output, Purpose};
-use crate::records::csv_output::{CsvCells, CsvWriter};
+use crate::records::csv_output::CsvWriter;
+use crate::records::csv_rows::CsvCells;
 use crate::records::jsonl;
 use crate::records::offset_expr::OffsetExpr;
 use crate::records::payload::{Preview, Style};

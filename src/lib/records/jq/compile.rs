@@ -459,7 +459,7 @@ fn primitive(name: &str, mut arguments: Vec<Expr>) -> Compiled {
 
 fn builtin(name: &str, arguments: Vec<Expr>) -> Compiled {
     match (builtins::named(name, arguments.len()), arguments.len()) {
-        (Some(builtin), _) => Ok(Computation::Builtin(builtin, arguments).into()),
+        (Some(builtin), _) => Ok(Computation::Builtin(builtin, arguments, name.to_owned()).into()),
         (None, 0) => Err(format!("undefined filter '{name}'")),
         (None, arity) => Err(format!("undefined filter '{name}/{arity}'")),
     }

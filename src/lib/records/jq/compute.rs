@@ -51,7 +51,7 @@ impl<'a> Evaluator<'a> {
                     })
                 })
             }
-            Computation::Builtin(builtin, arguments) => {
+            Computation::Builtin(builtin, arguments, _) => {
                 self.with_all(arguments, env, input, &mut |input, values| {
                     emit(builtin(input, values)?.within_limits()?)
                 })
@@ -178,6 +178,13 @@ impl<'a> Evaluator<'a> {
         emit: Emit<'_, 'a>,
     ) -> Flow<'a> {
         self.with(operand, env, input, &mut |mut whole, operand| {
+            // The path of `.name = …` is known without a search.
+            if let (Kind::Members(names), Assignment::Replace, Value::Object(_)) =
+                (&target.kind, assignment, &whole)
+                && let [name] = &names[..]
+            {
+                return emit(paths::set(whole, &[name.as_str().into()], operand)?);
+            }
             for path in self.all_paths(target, env, &whole)? {
                 let new = match assignment {
                     Assignment::Replace => operand.clone(),

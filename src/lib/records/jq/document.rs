@@ -19,6 +19,8 @@ pub(super) struct Document<'a> {
     entries: Entries,
     depth: usize,
     has_escapes: bool,
+    /// Whether there is whitespace between tokens, or before the first.
+    has_whitespace: bool,
     large_searches_count: Cell<u32>,
     /// By the index of their parent's entry.
     children: RefCell<BTreeMap<u32, Children>>,
@@ -79,6 +81,7 @@ impl<'a> Document<'a> {
         let mut scanner = Scanner::new(text.as_bytes());
         let mut indexer = Indexer { entries: Entries::new(), open: 0, depth: 0, depth_max: 0 };
         scanner.visit_value(0, &mut indexer)?;
+        let has_whitespace = scanner.has_whitespace;
         if !scanner.is_at_end() {
             return Err(SyntaxError::Expected("the end of the text"));
         }
@@ -88,6 +91,7 @@ impl<'a> Document<'a> {
             entries: indexer.entries,
             depth: indexer.depth_max,
             has_escapes,
+            has_whitespace,
             large_searches_count: Cell::new(0),
             children: RefCell::default(),
         })
@@ -112,6 +116,16 @@ impl<'a> Node<'a> {
     /// Returns an upper bound of the levels of arrays and objects in the value.
     pub fn depth(self) -> usize {
         self.document.depth
+    }
+
+    /// Returns false if the value certainly has no whitespace between its tokens.
+    pub fn may_have_whitespace(self) -> bool {
+        self.document.has_whitespace
+    }
+
+    /// Returns the value and all that are nested in it.
+    pub fn parts(self) -> impl Iterator<Item = Node<'a>> {
+        (self.index..self.entry().next).map(move |index| Node { index, ..self })
     }
 
     pub fn is(self, other: Node<'_>) -> bool {

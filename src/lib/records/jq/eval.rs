@@ -260,10 +260,10 @@ impl<'a> Evaluator<'a> {
                 let Some(left) = self.peek(left, env, input)? else { return Ok(None) };
                 Ok(Some(Value::Bool(test(&left, *operator, &right)?)))
             }
-            Kind::Compute(Computation::Builtin(builtin, arguments)) if arguments.is_empty() => {
+            Kind::Compute(Computation::Builtin(builtin, arguments, _)) if arguments.is_empty() => {
                 builtin(input.clone(), &[])?.within_limits().map(Some)
             }
-            Kind::Compute(Computation::Builtin(builtin, arguments)) if arguments.len() == 1 => {
+            Kind::Compute(Computation::Builtin(builtin, arguments, _)) if arguments.len() == 1 => {
                 let Some(argument) = self.peek(&arguments[0], env, input)? else { return Ok(None) };
                 builtin(input.clone(), &[argument])?.within_limits().map(Some)
             }

@@ -74,7 +74,8 @@ pub(super) enum Computation {
     Object(Vec<(Expr, Expr)>),
     Calculate(Box<Expr>, Math, Box<Expr>),
     Compare(Box<Expr>, Cmp, Box<Expr>),
-    Builtin(Builtin, Vec<Expr>),
+    /// With its arguments and its name.
+    Builtin(Builtin, Vec<Expr>, String),
     /// With its key.
     Hmac(Box<Expr>),
     Range(Box<Expr>, Box<Expr>),
@@ -217,7 +218,7 @@ impl Computation {
             Computation::Calculate(a, _, b) | Computation::Compare(a, _, b) => {
                 a.is_single && b.is_single
             }
-            Computation::Builtin(_, arguments) => all_single(arguments),
+            Computation::Builtin(_, arguments, _) => all_single(arguments),
             Computation::Path(inner)
             | Computation::Hmac(inner)
             | Computation::Assign(_, _, inner) => inner.is_single,

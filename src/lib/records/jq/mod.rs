@@ -13,6 +13,8 @@ mod edit;
 mod eval;
 mod expect;
 mod expr;
+#[cfg(test)]
+mod fast_path_tests;
 mod headers;
 mod input;
 mod interrupt;
@@ -27,6 +29,7 @@ mod paths;
 mod pattern;
 mod prefilter;
 mod relax;
+mod rows;
 mod stack;
 mod strings;
 mod syntax;
@@ -55,11 +58,13 @@ use self::messages::Quoting;
 use self::names::Name;
 pub use self::names::NameCheck;
 use self::prefilter::Prefilter;
+use self::rows::RowWriter;
 use self::stack::StackBase;
 use self::usage::Usage;
 use self::value::exception::{Emit, Exception, Flow};
 use self::value::{Guard, ITEMS_MAX, Object, Value};
 use self::write::Style;
+use super::csv_rows::CsvRows;
 use super::text::excerpt;
 use crate::records::ToolError;
 use crate::schema::Fields;
@@ -267,23 +272,51 @@ impl JqFilter {
 
     /// Returns the results for a record. No results means that the record is filtered out.
     pub fn run(&self, input: &JqInput<'_>) -> Result<Vec<JqResult>, JqError> {
-        let evaluator = Evaluator::new(&self.compiled.program);
-        let exposure = Exposure::of(&self.compiled.masked, input);
         let mut results = Vec::new();
         let mut charge = Charge::default();
-        let flow = evaluator.main(self.root(input), &mut |result| {
-            exposure.check(&result, &evaluator.hashed.borrow(), false)?;
+        self.evaluate_for_output(input, &mut |result| {
             let json = write::to_bytes(&result, Style::Result)?;
             charge.add(json.capacity() + 2 * size_of::<JqResult>());
             results.push(JqResult(json));
             Ok(())
+        })?;
+        Ok(results)
+    }
+
+    /// Like [`JqFilter::run`], but adds each result other than null to `rows`, and returns whether
+    /// there is any result. A failure adds nothing.
+    pub fn add_rows(&self, input: &JqInput<'_>, rows: &mut CsvRows) -> Result<bool, JqError> {
+        let earlier_count = rows.count();
+        let mut writer = RowWriter::new(rows);
+        let mut has_result = false;
+        let outcome = self.evaluate_for_output(input, &mut |result| {
+            has_result = true;
+            writer.push(&result)
+        });
+        drop(writer);
+        if outcome.is_err() {
+            rows.truncate(earlier_count);
+        }
+        outcome.map(|()| has_result)
+    }
+
+    /// Calls `emit` with each result that passes the checks of masks.
+    fn evaluate_for_output<'a>(
+        &'a self,
+        input: &'a JqInput<'_>,
+        emit: Emit<'_, 'a>,
+    ) -> Result<(), JqError> {
+        let evaluator = Evaluator::new(&self.compiled.program);
+        let exposure = Exposure::of(&self.compiled.masked, input);
+        let flow = evaluator.main(self.root(input), &mut |result| {
+            exposure.check(&result, &evaluator.hashed.borrow(), false)?;
+            emit(result)
         });
         flow.map_err(|error| {
             let code = &self.compiled.code;
             let quoting = if self.is_mask() { Quoting::OnlyFrom(code) } else { Quoting::All };
             JqError::of(&error, &evaluator, quoting)
-        })?;
-        Ok(results)
+        })
     }
 
     /// Returns whether a result is neither `false` nor `null`. A string, array or object that is

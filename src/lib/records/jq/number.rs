@@ -173,13 +173,20 @@ impl<'a> Number<'a> {
     /// Returns the JSON that jq prints.
     pub fn to_json(&self) -> Cow<'_, str> {
         if let Number::Literal(text) = self
-            && (text.contains(['e', 'E']) || text.trim_start_matches('-').starts_with("0.000000"))
+            && may_be_respelled(text)
             && let Some(json) = scientific(text)
         {
             return json.into();
         }
         self.as_written()
     }
+}
+
+/// Returns false if jq prints this JSON number as it is written.
+#[inline]
+pub(super) fn may_be_respelled(json: &str) -> bool {
+    let magnitude = json.strip_prefix('-').unwrap_or(json);
+    magnitude.starts_with("0.000000") || magnitude.bytes().any(|byte| matches!(byte, b'e' | b'E'))
 }
 
 /// The "to-scientific-string" conversion of the General Decimal Arithmetic specification. Returns

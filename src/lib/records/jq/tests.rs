@@ -10,7 +10,7 @@ const HEADERS: &[HeaderView<'static>] = &[
     HeaderView { name: b"trace", value: Some(b"\xff") },
 ];
 
-fn record(value: Option<&[u8]>) -> RecordView<'_> {
+pub(super) fn record(value: Option<&[u8]>) -> RecordView<'_> {
     RecordView {
         topic: "t",
         partition: 3,
@@ -25,7 +25,7 @@ fn record(value: Option<&[u8]>) -> RecordView<'_> {
     }
 }
 
-fn filter(code: &str) -> JqFilter {
+pub(super) fn filter(code: &str) -> JqFilter {
     JqFilter::parse(code).unwrap_or_else(|error| panic!("{}", error.message))
 }
 

@@ -2,7 +2,7 @@
 
 use super::document::Node;
 use super::memory::{BYTES_MAX, too_large};
-use super::number::Number;
+use super::number::{Number, may_be_respelled};
 use super::text::Text;
 use super::value::exception::Outcome;
 use super::value::{Array, Object, Value};
@@ -50,6 +50,21 @@ pub(super) fn preview(value: &Value<'_>, bytes_max: usize) -> String {
     String::from_utf8_lossy(&writer.out).into_owned()
 }
 
+/// Returns true if a quick test shows that jq prints an array or object of the record unchanged.
+fn prints_as_written(node: Node<'_>) -> bool {
+    // If the test fails, it is repeated at each level.
+    const DEPTH_MAX: usize = 16;
+    let is_unchanged = |part: Node<'_>| match part.json().as_bytes().first() {
+        Some(b'{') => part.has_distinct_names(),
+        Some(b'-' | b'0'..=b'9') => !may_be_respelled(part.json()),
+        _ => true,
+    };
+    !node.may_have_whitespace()
+        && node.depth() <= DEPTH_MAX
+        && memchr::memchr2(b'\\', 0x7f, node.json().as_bytes()).is_none()
+        && node.parts().all(is_unchanged)
+}
+
 struct Writer {
     out: Vec<u8>,
     style: Style,
@@ -79,7 +94,7 @@ impl Writer {
             }
             Value::String(text) => self.string(text),
             Value::Array(Array::Parsed(node)) | Value::Object(Object::Parsed(node))
-                if is_verbatim =>
+                if is_verbatim || prints_as_written(*node) =>
             {
                 self.push(node.json());
             }

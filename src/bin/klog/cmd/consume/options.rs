@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use klog::client::ClientError;
-use klog::internal::records::csv_output::CsvCells;
+use klog::internal::records::csv_rows::CsvCells;
 use klog::internal::records::offset_expr::{OffsetExpr, OffsetRange, parse_offsets};
 use klog::internal::records::output::OutputFormat;
 use klog::internal::records::terminal::Rendering;

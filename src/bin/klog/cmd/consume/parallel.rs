@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use klog::client::{ClientError, ConsumerRecord, Fetched, FetchedBatch};
 use klog::internal::client::StoredBatch;
+use klog::internal::records::csv_rows::CsvRows;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::types::Offset;
 
@@ -46,10 +47,19 @@ pub(super) struct Printing<'p, 'a> {
 struct Formatted<'p, 'r> {
     records: &'p [ConsumerRecord<'r>],
     text: Vec<u8>,
-    /// The end of each record in `text`, or `None` if a filter dropped it.
-    ends: Vec<Option<usize>>,
+    /// CSV has rows instead of text, because its columns depend on earlier records.
+    rows: CsvRows,
+    /// The end of each record's output, or `None` if a filter dropped it.
+    ends: Vec<Option<Position>>,
     /// The failure of the record after those of `ends`.
     error: Option<Failure>,
+}
+
+/// A position in the output of a piece.
+#[derive(Clone, Copy, Default)]
+struct Position {
+    byte: usize,
+    row: usize,
 }
 
 impl Printing<'_, '_> {
@@ -181,16 +191,23 @@ impl Printing<'_, '_> {
 
     fn print_formatted(
         &mut self,
-        Formatted { records, text, ends, error }: Formatted<'_, '_>,
+        Formatted { records, text, rows, ends, error }: Formatted<'_, '_>,
     ) -> Flow {
-        let mut start = 0;
+        let mut start = Position::default();
         for (record, end) in
             records.iter().zip(&ends).filter_map(|(record, end)| Some((record, (*end)?)))
         {
-            self.sink.stdout.buffer().extend_from_slice(&text[start..end]);
-            self.sink.printer.printed += 1;
+            let is_printed = self.sink.printer.print_formatted(
+                self.sink.stdout.buffer(),
+                &RecordView::of(self.fetched, record, &[]),
+                &text[start.byte..end.byte],
+                &rows,
+                start.row..end.row,
+            );
             start = end;
-            self.after_record(record)?;
+            if is_printed {
+                self.after_record(record)?;
+            }
         }
         if let Some(failure) = error {
             return ControlFlow::Break(Err(failure.into()));
@@ -210,25 +227,27 @@ impl<'p, 'r> Formatted<'p, 'r> {
     ) -> Formatted<'p, 'r> {
         let mut text = Vec::new();
         let mut ends = Vec::with_capacity(records.len());
+        let mut error = None;
         for record in records {
-            let is_printed = printer.print_uncounted(
-                &mut text,
-                &RecordView::of(fetched, record, &HeaderView::all(record)),
-            );
+            let headers = HeaderView::all(record);
+            let formatted = printer.format(&mut text, &RecordView::of(fetched, record, &headers));
             // The main printer takes over, and counts the record only if the run reaches it.
             if printer.has_problems() {
-                printer.error = None;
                 break;
             }
-            if printer.error.is_some() {
-                break;
+            let end = Position { byte: text.len(), row: printer.rows.count() };
+            match formatted {
+                Ok(is_printed) => ends.push(is_printed.then_some(end)),
+                Err(failure) => {
+                    error = Some(failure);
+                    break;
+                }
             }
-            ends.push(is_printed.then_some(text.len()));
-            if text.len() >= PIECE_BYTES_MAX {
+            if text.len() + printer.rows.bytes_len() >= PIECE_BYTES_MAX {
                 break;
             }
         }
-        Formatted { records, text, ends, error: printer.error.take() }
+        Formatted { records, text, rows: printer.rows.take(), ends, error }
     }
 }
 

@@ -1,16 +1,18 @@
 //! Runs records through the pipeline, and formats the selected ones.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use klog::client::{ConsumerRecord, Fetched};
 use klog::internal::records::csv_output::CsvWriter;
+use klog::internal::records::csv_rows::CsvRows;
 use klog::internal::records::jq::JqResult;
 use klog::internal::records::jsonl;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::records::terminal::Rendering;
 use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::pipeline::{
-    OnError, PipelineError, ProblemKind, Selected, Worker,
+    Expression, OnError, PipelineError, Problem, ProblemKind, Selected, Worker,
 };
 use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicPartition;
@@ -26,6 +28,8 @@ pub struct Printer<'a> {
     is_direct: bool,
     worker: Box<Worker>,
     pub csv: CsvWriter,
+    /// The CSV rows that are formatted, but not yet written.
+    pub rows: CsvRows,
     first_offset: u64,
     times: TimeFilter,
     /// The partitions that resume from a committed offset, to which the start of the range does not
@@ -51,6 +55,7 @@ impl<'a> Printer<'a> {
             is_direct: !has_filter && !decodes,
             worker: Box::new(options.pipeline.worker()),
             csv: CsvWriter::new(with_header, options.csv_cells, options.rendering),
+            rows: CsvRows::new(options.csv_cells),
             first_offset: options.first_offset,
             times: options.times,
             resumed: BTreeSet::new(),
@@ -66,7 +71,7 @@ impl<'a> Printer<'a> {
         Printer { keeps_edits: options.pipeline.map.is_some(), ..Printer::new(options, false) }
     }
 
-    /// Returns whether formatting is expensive, and does not depend on earlier records.
+    /// Returns whether [`Printer::format`] is expensive, and does not depend on earlier records.
     pub fn can_format_in_parallel(&self) -> bool {
         let Options { jq, pipeline, .. } = self.options;
         let decodings = &pipeline.decodings;
@@ -76,15 +81,14 @@ impl<'a> Printer<'a> {
             || pipeline.map.is_some()
             || !pipeline.selection.conditions.is_empty()
             || (has_deserializer && pipeline.decodes());
-        let is_independent = match &self.options.layout {
-            Layout::Plain { .. } | Layout::Json => true,
-            Layout::Format(format) => !format.shows_index(),
-            Layout::Csv => false,
-        };
-        is_expensive && is_independent
+        match &self.options.layout {
+            Layout::Plain { .. } | Layout::Json => is_expensive,
+            Layout::Format(format) => is_expensive && !format.shows_index(),
+            Layout::Csv => true,
+        }
     }
 
-    /// Returns a printer for [`Printer::print_uncounted`], if [`Printer::can_format_in_parallel`].
+    /// Returns a printer for [`Printer::format`], if [`Printer::can_format_in_parallel`].
     pub fn for_another_thread(&self) -> Printer<'a> {
         Printer::new(self.options, false)
     }
@@ -144,7 +148,10 @@ impl<'a> Printer<'a> {
         let options = self.options;
         let mut has_result = false;
         let result = self.worker.process(view, |mut selected| {
-            has_result |= run_jq(options, &mut selected)?.is_none_or(|results| !results.is_empty());
+            has_result |= match &options.jq {
+                Some(jq) => !run_jq(jq, &mut selected)?.is_empty(),
+                None => true,
+            };
             Ok(has_result)
         });
         // A record on which decoding or an expression fails is kept, so that printing it reports
@@ -166,9 +173,58 @@ impl<'a> Printer<'a> {
     /// Like [`Printer::print_view`], but does not count the record's problems. Use it for a record
     /// that the run may never reach.
     pub fn print_uncounted(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>) -> bool {
-        let Printer { options, worker, csv, keeps_edits, edited, .. } = self;
+        match self.format(buffer, view) {
+            Ok(true) => {}
+            Ok(false) => return false,
+            Err(failure) => {
+                self.error = Some(failure);
+                return true;
+            }
+        }
+        let written = write_rows(buffer, &mut self.csv, &self.rows, 0..self.rows.count(), view);
+        self.rows.truncate(0);
+        match written {
+            Ok(()) => self.printed += 1,
+            Err(failure) if self.options.pipeline.on_error == OnError::Skip => {
+                self.worker.skip(failure.message);
+                return false;
+            }
+            Err(failure) => self.error = Some(failure),
+        }
+        true
+    }
+
+    /// Like [`Printer::print_view`], for the `text` or the rows that another printer has formatted
+    /// without a problem.
+    #[inline]
+    pub fn print_formatted(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        view: &RecordView<'_>,
+        text: &[u8],
+        rows: &CsvRows,
+        row_indexes: Range<usize>,
+    ) -> bool {
+        buffer.extend_from_slice(text);
+        match write_rows(buffer, &mut self.csv, rows, row_indexes, view) {
+            Ok(()) => self.printed += 1,
+            Err(failure) if self.options.pipeline.on_error == OnError::Skip => {
+                let problem = Problem { kind: ProblemKind::Skipped, message: failure.message };
+                self.options.problem_counts.add(&[problem]);
+                return false;
+            }
+            Err(failure) => self.error = Some(failure),
+        }
+        true
+    }
+
+    /// Appends the record to `buffer`, or as CSV to [`Printer::rows`]. Returns false if it is dropped
+    /// or skipped. Like a failure, that appends nothing.
+    pub fn format(&mut self, buffer: &mut Vec<u8>, view: &RecordView<'_>) -> Result<bool, Failure> {
+        let Printer { options, worker, rows, keeps_edits, edited, .. } = self;
         *edited = None;
         let start = buffer.len();
+        let rows_count = rows.count();
         let view = RecordView { index: self.printed, ..*view };
         // `--map` can give several records for one.
         let mut written = Ok(false);
@@ -177,29 +233,25 @@ impl<'a> Printer<'a> {
             if *keeps_edits && !is_printed {
                 *edited = Some(OwnedRecord::of(&RecordView { value: None, ..selected.view }));
             }
-            let outcome = match run_jq(options, &mut selected)? {
-                Some(results) => write_results(buffer, options, csv, &selected.view, &results),
-                None => write_record(buffer, options, csv, &selected).map(|()| true),
+            let outcome = match &options.jq {
+                Some(jq) => Ok(write_results(buffer, rows, options, jq, &mut selected)?),
+                None => write_record(buffer, rows, options, &selected).map(|()| true),
             };
             written = outcome.map(|has_output| has_output || is_printed);
             Ok(())
         });
         if !matches!(processed, Ok(Some(()))) || written.is_err() {
             buffer.truncate(start);
+            rows.truncate(rows_count);
         }
-        match processed.map(|output| output.map(|()| written)) {
-            Ok(None | Some(Ok(false))) => return false,
-            Ok(Some(Ok(true))) => self.printed += 1,
-            Ok(Some(Err(failure))) => {
-                if options.pipeline.on_error == OnError::Skip {
-                    worker.skip(failure.message);
-                    return false;
-                }
-                self.error = Some(failure);
+        match processed?.map(|()| written) {
+            None => Ok(false),
+            Some(Err(failure)) if options.pipeline.on_error == OnError::Skip => {
+                worker.skip(failure.message);
+                Ok(false)
             }
-            Err(error) => self.error = Some(error.into()),
+            Some(written) => written,
         }
-        true
     }
 
     /// Returns whether the last record had a problem that is counted.
@@ -231,20 +283,15 @@ impl<'a> Printer<'a> {
     }
 }
 
-/// Returns the results of `--jq`, if it is given.
-fn run_jq(
-    options: &Options,
-    selected: &mut Selected<'_>,
-) -> Result<Option<Vec<JqResult>>, PipelineError> {
-    let Some(jq) = &options.jq else { return Ok(None) };
+fn run_jq(jq: &Expression, selected: &mut Selected<'_>) -> Result<Vec<JqResult>, PipelineError> {
     let input = selected.input();
-    jq.evaluate(&selected.view, selected.problems, |filter| filter.run(&input)).map(Some)
+    jq.evaluate(&selected.view, selected.problems, |filter| filter.run(&input))
 }
 
 fn write_record(
     buffer: &mut Vec<u8>,
+    rows: &mut CsvRows,
     options: &Options,
-    csv: &mut CsvWriter,
     selected: &Selected<'_>,
 ) -> Result<(), Failure> {
     let view = &selected.view;
@@ -266,7 +313,7 @@ fn write_record(
             options.fingerprints.append(buffer, view);
             rendering.rewrite(buffer, start);
         }
-        (Layout::Csv, _) => csv.write_record(buffer, view),
+        (Layout::Csv, _) => rows.push_record(view),
     }
     Ok(())
 }
@@ -274,31 +321,49 @@ fn write_record(
 /// Returns false if there are no results.
 fn write_results(
     buffer: &mut Vec<u8>,
+    rows: &mut CsvRows,
     options: &Options,
-    csv: &mut CsvWriter,
-    view: &RecordView<'_>,
-    results: &[JqResult],
-) -> Result<bool, Failure> {
-    for result in results {
-        match &options.layout {
-            Layout::Csv => csv.write_json(buffer, result.json()).map_err(|reason| {
-                let RecordView { topic, partition, offset, .. } = view;
-                let message =
-                    format!("--jq failed at {topic}-{partition}, offset {offset}: {reason}");
-                Failure::failed(Code::JqFailed, message)
-                    .hint("name the columns, as in --jq '.value | {id, total}'")
-            })?,
-            Layout::Plain { end, .. } => {
-                options.rendering.write(buffer, &result.text());
-                buffer.extend_from_slice(end);
-            }
-            Layout::Json | Layout::Format(_) => {
-                options.rendering.write(buffer, result.json());
-                buffer.push(b'\n');
-            }
+    jq: &Expression,
+    selected: &mut Selected<'_>,
+) -> Result<bool, PipelineError> {
+    let plain_end = match &options.layout {
+        Layout::Csv => {
+            let input = selected.input();
+            let Selected { view, problems, .. } = selected;
+            return jq.evaluate(view, problems, |filter| filter.add_rows(&input, rows));
+        }
+        Layout::Plain { end, .. } => Some(end),
+        Layout::Json | Layout::Format(_) => None,
+    };
+    let results = run_jq(jq, selected)?;
+    for result in &results {
+        if let Some(end) = plain_end {
+            options.rendering.write(buffer, &result.text());
+            buffer.extend_from_slice(end);
+        } else {
+            options.rendering.write(buffer, result.json());
+            buffer.push(b'\n');
         }
     }
     Ok(!results.is_empty())
+}
+
+/// Appends the CSV rows of a record. A failure appends nothing.
+#[inline]
+fn write_rows(
+    buffer: &mut Vec<u8>,
+    csv: &mut CsvWriter,
+    rows: &CsvRows,
+    indexes: Range<usize>,
+    view: &RecordView<'_>,
+) -> Result<(), Failure> {
+    let start = buffer.len();
+    let Err(reason) = csv.write_rows(buffer, rows, indexes) else { return Ok(()) };
+    buffer.truncate(start);
+    let RecordView { topic, partition, offset, .. } = view;
+    let message = format!("--jq failed at {topic}-{partition}, offset {offset}: {reason}");
+    Err(Failure::failed(Code::JqFailed, message)
+        .hint("name the columns, as in --jq '.value | {id, total}'"))
 }
 
 #[inline]

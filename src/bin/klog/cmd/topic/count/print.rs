@@ -2,7 +2,8 @@
 
 use std::io::{self, BufWriter, IsTerminal as _, Write};
 
-use klog::internal::records::csv_output::{CsvCells, CsvWriter};
+use klog::internal::records::csv_output::CsvWriter;
+use klog::internal::records::csv_rows::CsvCells;
 use klog::internal::records::jq::JqValue;
 use klog::internal::records::periods::Periods;
 use klog::internal::records::terminal::Rendering;
