@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
-"""Measures searching, counting, masking and comparing nested JSON events, against a temporary broker on loopback.
+"""Measures searching, exporting, counting, masking and comparing nested JSON events, against a temporary broker on loopback.
 
-The peers are DuckDB with one thread on a file of the same values, and jq. Needs jq, the Python package duckdb, and 7 GB in TMPDIR.
+The peers are DuckDB with one thread on a file of the same values, and jq. Needs jq and 7 GB in TMPDIR.
+Run it with a Python that has duckdb. tests/clients/setup installs one, by default ~/.cache/klog/clients/venv-duckdb/bin/python.
 """
 
 import argparse
 import json
 import os
 import random
+import re
 import resource
 import socket
 import statistics
@@ -15,6 +17,7 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
@@ -34,6 +37,8 @@ CONDITIONS = [
 
 # The seconds of a run, and the number of its results.
 Run = tuple[float, int]
+# A run of the given binary.
+Work = Callable[[str], Run]
 
 
 def event(number: int, generator: random.Random) -> dict[str, object]:
@@ -59,6 +64,17 @@ def avro_type(example: object, name: str) -> object:
     if isinstance(example, list):
         return {"type": "array", "items": avro_type(example[0], name)}
     return {str: "string", int: "long", float: "double"}[type(example)]
+
+
+def protobuf_message(example: dict[str, object], name: str) -> str:
+    parts = []
+    for number, (key, value) in enumerate(example.items(), 1):
+        label, item = ("repeated ", value[0]) if isinstance(value, list) else ("", value)
+        kind = {str: "string", int: "int64", float: "double", dict: key.title()}[type(item)]
+        if isinstance(item, dict):
+            parts.append(protobuf_message(item, kind))
+        parts.append(f"{label}{kind} {key} = {number};")
+    return f"message {name} {{ {' '.join(parts)} }}"
 
 
 def free_address() -> str:
@@ -90,66 +106,124 @@ def run_sql(sql: str, threads: int = 1) -> Run:
         return time.process_time() - before, len(rows)
 
 
-def compare(rounds: int, label: str, ours: Callable[[], Run], peer: Callable[[], Run]) -> None:
-    turns = [(ours(), peer()) for _ in range(rounds)]
-    if len({results for turn in turns for _, results in turn}) != 1:
-        raise SystemExit(f"{label}: the numbers of results differ: {turns}")
-    our_seconds, peer_seconds = (statistics.median(seconds for seconds, _ in runs) for runs in zip(*turns, strict=True))
-    print(f"{label:<12} klog {our_seconds:6.2f} s, peer {peer_seconds:6.2f}, ratio {peer_seconds / our_seconds:5.1f}", flush=True)
+@dataclass
+class Bench:
+    """The events in a file and in the topic `events`, and the rows to measure on them."""
+
+    binaries: list[str]
+    rounds: int
+    only: str
+    address: str
+    registry: str
+    path: Path
+
+    def klog(self, *args: str) -> Work:
+        return lambda binary: run(binary, "-q", "--no-headers", "-b", self.address, *args)
+
+    def load(self, topic: str, *flags: str) -> None:
+        for _ in range(REPEATS):
+            self.klog("produce", topic, "-l", str(self.path), *flags)(self.binaries[0])
+
+    def wants(self, *labels: str) -> bool:
+        return any(re.search(self.only, label) for label in labels)
+
+    def row(self, label: str, ours: Work, peer: Callable[[], Run]) -> None:
+        if not self.wants(label):
+            return
+        turns = [[*map(ours, self.binaries), peer()] for _ in range(self.rounds)]
+        if len({results for turn in turns for _, results in turn}) != 1:
+            raise SystemExit(f"{label}: the numbers of results differ: {turns}")
+        seconds, *baseline, peer_seconds = (statistics.median(it for it, _ in runs) for runs in zip(*turns, strict=True))
+        line = f"{label:<15} klog {seconds:6.2f} s, peer {peer_seconds:6.2f}, ratio {peer_seconds / seconds:5.1f}"
+        print(line, *(f"| baseline {it:6.2f}, ratio {it / seconds:5.1f}" for it in baseline), flush=True)
+
+
+def json_rows(bench: Bench, file_events: int) -> None:
+    klog, directory, cores = bench.klog, bench.path.parent, os.cpu_count() or 1
+    table = f"read_json({[str(bench.path)] * REPEATS}, maximum_sample_files = 1)"
+    for label, condition, sql in CONDITIONS:
+        search = klog("consume", "events", "-e", "--where", condition, "-f", "%o\\n")
+        bench.row(label, search, partial(run_sql, f"SELECT id FROM {table} WHERE {sql}"))
+
+    count = klog("topic", "count", "events", "--by", ".value.user.address.city", "--sum", ".value.total")
+    bench.row("grouped sum", count, partial(run_sql, f"SELECT user.address.city, count(*), sum(total) FROM {table} GROUP BY ALL"))
+
+    # jq is so slow that this row reads the file once.
+    mask = klog("consume", "events", "-c", str(file_events), "--jq", ".value | del(.user.email)")
+    bench.row("del", mask, partial(run, "jq", "-c", "del(.user.email)", str(bench.path)))
+
+    def export(expression: str, binary: str) -> Run:
+        command = [binary, "-q", "-b", bench.address, "consume", "events", "-e", "--jq", expression, "--output", "csv"]
+        with (directory / "events.csv").open("wb") as file:
+            timed = wall(partial(subprocess.run, command, check=True, stdout=file, timeout=TIMEOUT_S))
+        return remove_csv(timed)
+
+    def export_sql(columns: str) -> Run:
+        return remove_csv(wall(partial(run_sql, f"COPY (SELECT {columns} FROM {table}) TO '{directory}/events.csv'", cores)))
+
+    def remove_csv(timed: Run) -> Run:
+        with (directory / "events.csv").open("rb") as file:
+            lines = sum(1 for _ in file)
+        (directory / "events.csv").unlink()
+        return timed[0], lines
+
+    flat = "id, timestamp, status, total, note"
+    bench.row("CSV (wall)", partial(export, ".value"), partial(export_sql, "*"))
+    bench.row("flat CSV (wall)", partial(export, f".value | {{{flat}}}"), partial(export_sql, flat))
+
+    def copy(binary: str) -> Run:
+        timed = wall(partial(klog("topic", "copy", "events", "masked", "--map", '.value.user.email |= hmac("secret")'), binary))
+        klog("topic", "delete", "masked", "-y")(binary)
+        return timed
+
+    masked = f"SELECT * REPLACE (struct_update(user, email := sha256(user.email)) AS user) FROM {table}"
+    bench.row("mask (wall)", copy, partial(wall, partial(run_sql, f"COPY ({masked}) TO '{directory}/masked.jsonl'", cores)))
+
+
+def schema_rows(bench: Bench, example: dict[str, object]) -> None:
+    """The peer of these rows is klog itself: on JSON for Avro, on Avro for Protobuf, and on the stored bytes for a diff."""
+    if not bench.wants("Avro range", "Avro groups", "Avro diff", "Protobuf range", "Protobuf groups"):
+        return
+    binary = bench.binaries[0]
+    with_registry = f"--registry=http://{bench.registry}"
+    search = partial(bench.klog, "consume", "-e", "--where", ".value.total > 999", "-f", "%o\\n", with_registry)
+    count = partial(bench.klog, "topic", "count", "--by", ".value.user.address.city", with_registry)
+    for name, peer, file_name, text in [
+        ("Avro", "events", "event.avsc", json.dumps(avro_type(example, "Event"))),
+        ("Protobuf", "avro", "event.proto", f'syntax = "proto3"; {protobuf_message(example, "Event")}'),
+    ]:
+        schema = bench.path.with_name(file_name)
+        schema.write_text(text)
+        bench.load(name.lower(), "--value-schema", str(schema), with_registry)
+        bench.row(f"{name} range", search(name.lower()), partial(search(peer), binary))
+        bench.row(f"{name} groups", count(name.lower()), partial(count(peer), binary))
+
+    if bench.wants("Avro diff"):
+        bench.klog("topic", "copy", "avro", "avro-copy")(binary)
+        diff = partial(bench.klog, "topic", "diff", "avro", "avro-copy")
+        bench.row("Avro diff", diff(with_registry), partial(diff("--raw"), binary))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", help="a release build of klog")
+    parser.add_argument("--baseline", metavar="BINARY", help="another build, which takes turns with the first on the same broker")
+    parser.add_argument("--only", metavar="REGEX", default="", help="measure only the rows whose label matches")
     parser.add_argument("--count", type=int, default=1_000_000, help="number of events (default: %(default)s)")
     parser.add_argument("--rounds", type=int, default=3, help="runs of which the median counts (default: %(default)s)")
     args = parser.parse_args()
-    row = partial(compare, args.rounds)
+    binaries = [args.binary, args.baseline] if args.baseline else [args.binary]
+    file_events = args.count // REPEATS
 
     registry = free_address()
     with tempfile.TemporaryDirectory() as directory, broker(args.binary, "--registry-listen", registry) as address:
-        path = Path(directory) / "events.jsonl"
+        bench = Bench(binaries, args.rounds, args.only, address, registry, Path(directory) / "events.jsonl")
         generator = random.Random(1)
-        events = (event(number, generator) for number in range(args.count // REPEATS))
-        path.write_text("".join(json.dumps(value, separators=(",", ":")) + "\n" for value in events))
-        klog = partial(run, args.binary, "-q", "--no-headers", "-b", address)
-        for _ in range(REPEATS):
-            klog("produce", "events", "-l", str(path))
-
-        table = f"read_json({[str(path)] * REPEATS}, maximum_sample_files = 1)"
-        for label, condition, sql in CONDITIONS:
-            search = partial(klog, "consume", "events", "-e", "--where", condition, "-f", "%o\\n")
-            row(label, search, partial(run_sql, f"SELECT id FROM {table} WHERE {sql}"))
-
-        count = partial(klog, "topic", "count", "events", "--by", ".value.user.address.city", "--sum", ".value.total")
-        row("grouped sum", count, partial(run_sql, f"SELECT user.address.city, count(*), sum(total) FROM {table} GROUP BY ALL"))
-
-        # jq is so slow that this row reads the file once.
-        mask = partial(klog, "consume", "events", "-c", str(args.count // REPEATS), "--jq", ".value | del(.user.email)")
-        row("del", mask, partial(run, "jq", "-c", "del(.user.email)", str(path)))
-
-        def copy() -> Run:
-            timed = wall(partial(klog, "topic", "copy", "events", "masked", "--map", '.value.user.email |= hmac("secret")'))
-            klog("topic", "delete", "masked", "-y")
-            return timed
-
-        masked = f"SELECT * REPLACE (struct_update(user, email := sha256(user.email)) AS user) FROM {table}"
-        export = partial(run_sql, f"COPY ({masked}) TO '{directory}/masked.jsonl'", os.cpu_count() or 1)
-        row("mask (wall)", copy, partial(wall, export))
-
-        # The peer of these rows is klog itself: on JSON, or on the stored bytes.
-        schema = Path(directory) / "event.avsc"
-        schema.write_text(json.dumps(avro_type(event(0, generator), "Event")))
-        with_registry = f"--registry=http://{registry}"
-        for _ in range(REPEATS):
-            klog("produce", "avro", "-l", str(path), "--value-schema", str(schema), with_registry)
-        search = partial(klog, "consume", "-e", "--where", ".value.total > 999", "-f", "%o\\n", with_registry)
-        row("Avro range", partial(search, "avro"), partial(search, "events"))
-        count = partial(klog, "topic", "count", "--by", ".value.user.address.city", with_registry)
-        row("Avro groups", partial(count, "avro"), partial(count, "events"))
-        klog("topic", "copy", "avro", "avro-copy")
-        diff = partial(klog, "topic", "diff", "avro", "avro-copy")
-        row("Avro diff", partial(diff, with_registry), partial(diff, "--raw"))
+        events = (event(number, generator) for number in range(file_events))
+        bench.path.write_text("".join(json.dumps(value, separators=(",", ":")) + "\n" for value in events))
+        bench.load("events")
+        json_rows(bench, file_events)
+        schema_rows(bench, event(0, generator))
 
 
 if __name__ == "__main__":
