@@ -50,6 +50,21 @@ fn plain_output_is_decoded_only_on_a_terminal() {
 }
 
 #[test]
+fn a_protobuf_record_that_one_field_selects_is_printed_whole() {
+    let (node, url) = node_with_registry();
+    let directory = tempfile::tempdir().unwrap();
+    let schema = directory.path().join("person.proto");
+    let text = r#"syntax = "proto3"; message Person { int32 age = 1; string name = 2; }"#;
+    std::fs::write(&schema, text).unwrap();
+    let input = b"{\"age\":36,\"name\":\"Ada\"}\n{\"age\":7,\"name\":\"Bob\"}\n";
+    let schema = schema.to_str().unwrap();
+    ok(&node, &["produce", "t", "--registry", &url, "--value-schema", schema], input);
+    let search =
+        ["consume", "t", "-e", "--registry", &url, "-s", "protobuf", "--where", ".value.age > 18"];
+    assert_eq!(ok(&node, &search, b""), b"{\"age\":36,\"name\":\"Ada\"}\n");
+}
+
+#[test]
 fn filters_and_csv_decode_in_a_pipe() {
     let (node, url) = node_with_registry();
     let schema = format!("{SCHEMAS}/customer.avsc");
