@@ -154,7 +154,7 @@ fn allowed_brokers(
 
 /// Returns the error for a replication factor of `count`. The `allowed` brokers that are not
 /// `usable` are cordoned.
-fn too_few_brokers(
+pub(super) fn too_few_brokers(
     topic: &TopicInfo,
     count: usize,
     allowed: &BTreeSet<BrokerId>,

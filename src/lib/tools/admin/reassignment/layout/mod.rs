@@ -1,10 +1,17 @@
 //! Evens out the replicas, bytes and preferred leaders of brokers. It does no I/O.
 //!
-//! No step takes a rack from a partition, makes a topic less even, or exceeds a broker's free space.
-//! Each step ends only when it finds nothing to improve, so a second plan is empty.
+//! The goals, in order: each partition is in as many racks as possible, each topic is even, the
+//! brokers have equal counts, and they have similar sizes. No step harms an earlier goal or exceeds
+//! a broker's free space. Each ends only when it finds nothing to improve, so a second plan is empty.
+//!
+//! Kafka rejects a reassignment whose target names a cordoned broker, even one that has the replica
+//! already. So a partition changes only when that replica has left.
+
+mod shares;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use super::ReplicaChange;
 use crate::types::{BrokerId, TopicPartition};
@@ -33,10 +40,21 @@ pub fn even_out(
         return;
     }
     let mut layout = Layout::new(changes, participants, size_of);
+    layout.spread_over_racks();
+    shares::even_out_topics(&mut layout);
     layout.move_to_targets();
-    while layout.even_out_counts() || layout.even_out_bytes() {}
-    layout.even_out_leaders();
-    for partition in &layout.partitions {
+    loop {
+        while layout.even_out_counts() || layout.even_out_bytes() {}
+        // A move can free space, or take a partition off a cordoned broker.
+        let has_spread = layout.spread_over_racks();
+        let has_evened = shares::even_out_topics(&mut layout);
+        if !has_spread && !has_evened {
+            break;
+        }
+    }
+    shares::even_out_leaders(&mut layout);
+    for mut partition in layout.partitions {
+        partition.replicas.sort_by_key(|node| *node != partition.leader);
         let ids = partition.replicas.iter().map(|node| participants[*node].id);
         changes[partition.change].to = ids.collect();
     }
@@ -46,15 +64,19 @@ pub fn even_out(
 struct Layout {
     nodes: Vec<Node>,
     partitions: Vec<Partition>,
+    /// The partitions of each topic.
+    topics: Vec<Range<usize>>,
     racks_count: usize,
 }
 
 struct Node {
     /// A broker without a rack has one of its own.
     rack: usize,
+    has_rack: bool,
     room_bytes: Option<i64>,
     bytes: i64,
     partitions: BTreeSet<usize>,
+    leaders_count: usize,
 }
 
 struct Partition {
@@ -64,6 +86,8 @@ struct Partition {
     /// The brokers that have its records before the plan.
     origin: Vec<usize>,
     replicas: Vec<usize>,
+    /// The preferred leader. It is chosen last, when the replicas are final.
+    leader: usize,
 }
 
 impl Layout {
@@ -77,42 +101,92 @@ impl Layout {
         let mut nodes = Vec::new();
         for Participant { id, rack, room_bytes } in participants {
             let next = racks.len();
+            let has_rack = rack.is_some();
             let rack = *racks.entry(rack.ok_or(*id)).or_insert(next);
             indexes.insert(*id, nodes.len());
             nodes.push(Node {
                 rack,
+                has_rack,
                 room_bytes: *room_bytes,
                 bytes: 0,
                 partitions: BTreeSet::new(),
+                leaders_count: 0,
             });
         }
 
         let index_of = |id: &BrokerId| indexes.get(id).copied();
         let mut partitions = Vec::new();
-        let mut topic = 0;
+        let mut topics: Vec<Range<usize>> = Vec::new();
         for (change, ReplicaChange { tp, from, to }) in changes.iter().enumerate() {
-            if tp.topic != changes[topic].tp.topic {
-                topic = change;
+            if change == 0 || tp.topic != changes[change - 1].tp.topic {
+                topics.push(partitions.len()..partitions.len());
             }
+            let topic = topics.len() - 1;
             let Some(replicas) = to.iter().map(index_of).collect::<Option<Vec<_>>>() else {
                 continue;
             };
-            if replicas.is_empty() {
-                continue;
-            }
+            let Some(leader) = replicas.first().copied() else { continue };
             let bytes = size_of(tp);
             for node in &replicas {
                 nodes[*node].bytes += bytes;
                 nodes[*node].partitions.insert(partitions.len());
             }
             let origin = from.iter().filter_map(index_of).collect();
-            partitions.push(Partition { change, topic, bytes, origin, replicas });
+            partitions.push(Partition { change, topic, bytes, origin, replicas, leader });
+            topics[topic].end = partitions.len();
         }
-        Layout { nodes, partitions, racks_count: racks.len() }
+        Layout { nodes, partitions, topics, racks_count: racks.len() }
     }
 
     fn count(&self, node: usize) -> usize {
         self.nodes[node].partitions.len()
+    }
+
+    fn is_cordoned(&self, node: usize) -> bool {
+        self.nodes[node].room_bytes.is_none()
+    }
+
+    /// Returns all brokers but those that are cordoned and empty, which would distort a mean.
+    fn nodes_in_use(&self) -> impl Iterator<Item = usize> {
+        (0..self.nodes.len()).filter(|node| !self.is_cordoned(*node) || self.count(*node) > 0)
+    }
+
+    /// Moves replicas that share a rack to racks that their partition lacks. Returns whether any
+    /// moved.
+    fn spread_over_racks(&mut self) -> bool {
+        let mut has_moved = false;
+        for topic in self.topics.clone() {
+            let mut counts = vec![0; self.nodes.len()];
+            for node in self.partitions[topic.clone()].iter().flat_map(|it| &it.replicas) {
+                counts[*node] += 1;
+            }
+            for index in topic {
+                while let Some((from, to)) = self.move_to_new_rack(index, &counts) {
+                    self.relocate(index, from, to);
+                    counts[from] -= 1;
+                    counts[to] += 1;
+                    has_moved = true;
+                }
+            }
+        }
+        has_moved
+    }
+
+    /// Returns the move that adds a rack to a partition, and suits its topic's `counts` best. A
+    /// broker without a rack is no target, because it may be in the same one.
+    fn move_to_new_rack(&self, index: usize, counts: &[usize]) -> Option<(usize, usize)> {
+        let replicas = &self.partitions[index].replicas;
+        let in_rack_of = |node: usize| {
+            let rack = self.nodes[node].rack;
+            replicas.iter().filter(|other| self.nodes[**other].rack == rack).count()
+        };
+        let load = |node: usize| (counts[node], self.count(node));
+        let sources = replicas.iter().copied().filter(|from| in_rack_of(*from) > 1);
+        let moves = sources.flat_map(|from| (0..self.nodes.len()).map(move |to| (from, to)));
+        moves
+            .filter(|(_, to)| self.nodes[*to].has_rack && in_rack_of(*to) == 0)
+            .filter(|(from, to)| self.can_move(index, *from, *to))
+            .min_by_key(|(from, to)| (load(*to), Reverse(load(*from))))
     }
 
     /// Moves replicas straight from brokers above their target to brokers below it. Evening out one
@@ -208,7 +282,7 @@ impl Layout {
             return 0;
         }
 
-        let surplus = self.topic_surplus(from, to, |_, _| true);
+        let surplus = self.topic_surplus(from, to);
         let mut queue = TopicQueue::new(&self.partitions, &candidates, &surplus);
         let mut moved_count = 0;
         while moved_count < count_max {
@@ -237,6 +311,7 @@ impl Layout {
         !replicas.contains(&to)
             && (!is_covered(rack_of(to)) || is_covered(rack_of(from)))
             && self.nodes[to].room_bytes.is_some_and(has_room)
+            && replicas.iter().all(|node| *node == from || !self.is_cordoned(*node))
     }
 
     fn relocate(&mut self, index: usize, from: usize, to: usize) {
@@ -255,18 +330,27 @@ impl Layout {
         }
     }
 
-    /// Returns for each topic how many more of its counted replicas `from` has than `to`.
-    fn topic_surplus(
-        &self,
-        from: usize,
-        to: usize,
-        is_counted: fn(&Partition, usize) -> bool,
-    ) -> BTreeMap<usize, i64> {
+    /// Returns the brokers that may become the preferred leader of a partition.
+    fn successors(&self, index: usize) -> &[usize] {
+        let replicas = &self.partitions[index].replicas;
+        if replicas.iter().any(|node| self.is_cordoned(*node)) {
+            return &[];
+        }
+        replicas
+    }
+
+    fn hand_over(&mut self, index: usize, to: usize) {
+        let from = std::mem::replace(&mut self.partitions[index].leader, to);
+        self.nodes[from].leaders_count -= 1;
+        self.nodes[to].leaders_count += 1;
+    }
+
+    /// Returns for each topic how many more of its replicas `from` has than `to`.
+    fn topic_surplus(&self, from: usize, to: usize) -> BTreeMap<usize, i64> {
         let mut surplus = BTreeMap::new();
         for (node, change) in [(from, 1), (to, -1)] {
-            let held = self.nodes[node].partitions.iter().map(|index| &self.partitions[*index]);
-            for partition in held.filter(|partition| is_counted(partition, node)) {
-                *surplus.entry(partition.topic).or_default() += change;
+            for index in &self.nodes[node].partitions {
+                *surplus.entry(self.partitions[*index].topic).or_default() += change;
             }
         }
         surplus
@@ -274,7 +358,8 @@ impl Layout {
 
     /// Swaps large replicas for small ones, which keeps the counts. Returns whether any moved.
     fn even_out_bytes(&mut self) -> bool {
-        let mean = self.nodes.iter().map(|node| node.bytes).sum::<i64>() / self.nodes.len() as i64;
+        let sum: i64 = self.nodes.iter().map(|node| node.bytes).sum();
+        let mean = sum / self.nodes_in_use().count().max(1) as i64;
         let tolerance = (mean / BYTES_TOLERANCE_DIVISOR).max(BYTES_TOLERANCE_MIN);
         let mut pairs = self.pairs();
         pairs.sort_by_key(|(from, to)| self.nodes[*to].bytes - self.nodes[*from].bytes);
@@ -293,7 +378,7 @@ impl Layout {
             return false;
         }
         outgoing.sort_by_key(|index| Reverse(self.partitions[*index].bytes));
-        let mut surplus = self.topic_surplus(from, to, |_, _| true);
+        let mut surplus = self.topic_surplus(from, to);
         // The key `None` has the replicas whose topic can spare one for another topic's.
         let mut incoming: BTreeSet<(Option<usize>, i64, usize)> = BTreeSet::new();
         for index in self.movable(to, from) {
@@ -338,98 +423,6 @@ impl Layout {
             has_swapped = true;
         }
         has_swapped
-    }
-
-    /// Reorders replica lists, which copies no records. A broker can hand a leadership only to a
-    /// follower, so this looks for augmenting paths as in a flow network.
-    fn even_out_leaders(&mut self) {
-        let mut leaders = Leaders::new(self.nodes.len());
-        for partition in &self.partitions {
-            leaders.count(&partition.replicas, 1);
-        }
-        while let Some((path, count)) = leaders.next_path() {
-            for step in path.windows(2) {
-                self.hand_over(step[0], step[1], count, &mut leaders);
-            }
-        }
-    }
-
-    fn hand_over(&mut self, from: usize, to: usize, count: i64, leaders: &mut Leaders) {
-        let leads = |partition: &Partition, node| partition.replicas[0] == node;
-        let shared = self.nodes[from].partitions.intersection(&self.nodes[to].partitions);
-        let candidates: Vec<usize> =
-            shared.copied().filter(|index| leads(&self.partitions[*index], from)).collect();
-        let surplus = self.topic_surplus(from, to, leads);
-        let mut queue = TopicQueue::new(&self.partitions, &candidates, &surplus);
-        let mean_bytes = self.nodes[from].bytes / self.count(from) as i64;
-        for _ in 0..count {
-            let Some((partition, _)) = queue.pop(mean_bytes) else { break };
-            let replicas = &mut self.partitions[partition].replicas;
-            leaders.count(replicas, -1);
-            replicas.sort_by_key(|node| *node != to);
-            leaders.count(replicas, 1);
-        }
-    }
-}
-
-/// The preferred leaderships of the brokers.
-struct Leaders {
-    counts: Vec<i64>,
-    /// The number of partitions for each leader and follower.
-    followers: Vec<Vec<i64>>,
-}
-
-impl Leaders {
-    fn new(nodes_count: usize) -> Leaders {
-        Leaders { counts: vec![0; nodes_count], followers: vec![vec![0; nodes_count]; nodes_count] }
-    }
-
-    fn count(&mut self, replicas: &[usize], change: i64) {
-        self.counts[replicas[0]] += change;
-        for follower in &replicas[1..] {
-            self.followers[replicas[0]][*follower] += change;
-        }
-    }
-
-    /// Returns a chain of brokers that evens out its two ends, and how many leaderships to pass on.
-    fn next_path(&self) -> Option<(Vec<usize>, i64)> {
-        let mean = self.counts.iter().sum::<i64>() / self.counts.len() as i64;
-        let mut sources: Vec<usize> = (0..self.counts.len()).collect();
-        sources.sort_by_key(|node| Reverse(self.counts[*node]));
-        // What a fuller broker has reached is no use to a later one either.
-        let mut previous = vec![None; self.counts.len()];
-        for source in sources {
-            if previous[source].is_some() {
-                continue;
-            }
-            previous[source] = Some(source);
-            let mut sink = source;
-            let mut queue = VecDeque::from([source]);
-            while let Some(node) = queue.pop_front() {
-                if self.counts[node] < self.counts[sink] {
-                    sink = node;
-                }
-                for (follower, count) in self.followers[node].iter().enumerate() {
-                    if *count > 0 && previous[follower].is_none() {
-                        previous[follower] = Some(node);
-                        queue.push_back(follower);
-                    }
-                }
-            }
-            let most = self.counts[source];
-            let least = self.counts[sink];
-            if most - least < 2 {
-                continue;
-            }
-            let before = |node: &usize| if *node == source { None } else { previous[*node] };
-            let mut path: Vec<usize> = std::iter::successors(Some(sink), before).collect();
-            path.reverse();
-            let capacity = path.windows(2).map(|step| self.followers[step[0]][step[1]]).min()?;
-            let to_mean = (most - mean).min(mean - least);
-            let wanted = if to_mean > 0 { to_mean } else { (most - least) / 2 };
-            return Some((path, wanted.min(capacity)));
-        }
-        None
     }
 }
 
