@@ -61,10 +61,24 @@ fn balance_and_drain_lose_no_transaction() {
             (run("topic list t --json").json()["topics"][0]["records"].as_u64() > Some(120))
                 .then_some(())
         });
+        // Kafka rejects any target that names the cordoned broker. Its controller learns of a
+        // cordon from a heartbeat.
+        run("config set cordoned.log.dirs=* --broker 1");
+        let accepts_replicas = || {
+            sandbox.run(&format!("topic create probe --assign 1 --dry-run -b {brokers}")).code == 0
+        };
+        until("the cordon applies", TEST_TIMEOUT, || (!accepts_replicas()).then_some(()));
+        let cordoned = run("cluster balance --throttle 10MB -y");
+        assert!(cordoned.stderr.contains("broker 1 is cordoned"), "{}", cordoned.stderr);
+        run("config unset cordoned.log.dirs --broker 1");
+        until("the cordon is lifted", TEST_TIMEOUT, || accepts_replicas().then_some(()));
+
         run("cluster balance --throttle 10MB --concurrency 4 -y");
         let balanced = run("cluster balance --dry-run --json").json();
         run("cluster balance --drain 3 -y");
-        (balanced, run("cluster balance --drain 3 --dry-run --json").json())
+        run("topic create late -p 6 -r 3");
+        run("cluster balance -y");
+        (balanced, run("cluster balance --dry-run --json").json())
     };
     let (moved, count) = std::thread::scope(|scope| {
         let producer = scope.spawn(produce_until_done);
@@ -78,6 +92,7 @@ fn balance_and_drain_lose_no_transaction() {
     assert!(is_even(&counts(&balanced, "before", "replicas")), "{balanced}");
     assert!(is_even(&counts(&balanced, "before", "leaders")), "{balanced}");
     assert_eq!(counts(&drained, "before", "replicas")[2], 0);
+    assert_eq!(drained["cordoned"], json!([3]));
     let read = run("consume t -e").stdout;
     let mut numbers = Vec::from_iter(read.lines().map(|line| line.parse::<u32>().unwrap()));
     numbers.sort_unstable();
@@ -189,19 +204,50 @@ fn drain_replaces_the_copies_to_a_dead_broker() {
 }
 
 #[test]
-fn drain_names_the_rates_that_a_dead_broker_keeps() {
+fn drain_cordons_a_dead_broker_removes_its_rates_and_names_what_it_keeps() {
     let sandbox = grown(4, "-p 1 -r 2");
     let run = |words: &str| sandbox.run(words).assert_success();
     run("config set follower.replication.throttled.rate=777000 --broker 4");
     run("topic config set t follower.replication.throttled.replicas=0:4");
+    run("topic create lone --assign 4");
+    run("topic create shared --assign 4:1");
     sandbox.cluster("stop 4").assert_success();
     run("topic replicas t -p 0 --assign 1:4 --no-wait -y");
-    let stderr = run("cluster balance --drain 4 -y").stderr;
-    let advice = stderr.lines().find_map(|line| line.split_once("if it returns, run: klog "));
-    let (_, words) = advice.unwrap_or_else(|| panic!("{stderr}"));
+    sandbox.cluster("balance --drain 4 --dry-run").assert_failure(1, &["cannot move lone-0"]);
+    let drain = sandbox.cluster("balance --drain 4 -y").assert_failure(1, &["cannot move lone-0"]);
+
     sandbox.cluster("start 4").assert_success();
-    run(words);
     assert!(!run("config get follower.replication.throttled.rate").stdout.contains("777000"));
+    let replicas = || counts(&run("cluster balance -y --json").json(), "after", "replicas");
+    run("topic create late -p 5 -r 3");
+    assert_eq!(replicas()[3], 1);
+
+    let advice = drain.stderr.lines().find_map(|line| line.split_once("again, run: klog "));
+    run(advice.unwrap_or_else(|| panic!("{}", drain.stderr)).1);
+    assert_eq!(replicas(), [5; 4]);
+}
+
+#[test]
+fn partitions_within_one_rack_are_named_and_spread() {
+    let sandbox = Sandbox::new();
+    let node = |(id, rack): (u8, &str)| format!("{{id: {id}, settings: {{broker.rack: {rack}}}}}");
+    let nodes = [(1, "a"), (2, "a"), (3, "b")].map(node).join(", ");
+    let file = sandbox.path("cluster.yaml");
+    std::fs::write(&file, format!("nodes: [{nodes}]")).unwrap();
+    sandbox.cluster(&format!("up -d --port auto -f {}", file.display())).assert_success();
+    sandbox.run("topic create t --assign 1:2,1:3").assert_success();
+    sandbox.run("topic create wide --assign 1:2:3").assert_success();
+    let health = || sandbox.cluster("health --json").assert_success();
+    let before = health();
+    assert_eq!(before.json()["same_rack"], json!([{ "topic": "t", "partition": 0 }]));
+    assert!(before.stderr.contains("the replicas of t-0 share a rack"), "{}", before.stderr);
+
+    sandbox.cluster("balance -y").assert_success();
+    assert_eq!(health().json()["same_rack"], json!([]));
+    // The rack of a drained broker is not missed.
+    sandbox.run("topic delete wide -y").assert_success();
+    sandbox.cluster("balance --drain 3 -y").assert_success();
+    assert_eq!(health().json()["same_rack"], json!([]));
 }
 
 #[test]
@@ -214,6 +260,8 @@ fn topic_that_is_created_during_a_drain_is_drained_too() {
     until("a partition moves", TEST_TIMEOUT, || {
         sandbox.run("topic replicas --json").json()["partitions"].get(0).cloned()
     });
+    // As in a cluster that has no cordons.
+    sandbox.run("config unset cordoned.log.dirs --broker 2").assert_success();
     sandbox.run("topic create late --assign 2").assert_success();
     sandbox.run("config set leader.replication.throttled.rate=1GB --broker 2").assert_success();
     sandbox.run("config set follower.replication.throttled.rate=1GB --broker 1").assert_success();

@@ -15,6 +15,8 @@ use crate::protocol::api::k60_describe_cluster::{DescribeClusterRequest, Respons
 use crate::types::{BrokerId, TopicPartition, join_host_port};
 
 const CORDON_TIMEOUT: Duration = Duration::from_secs(2);
+/// The first version of DescribeLogDirs that reports cordons.
+const CORDONS_VERSION: i16 = 5;
 /// The first version of DescribeCluster that can list fenced brokers.
 const FENCED_BROKERS_VERSION: i16 = 2;
 
@@ -40,6 +42,8 @@ pub struct LogDirInfo {
     pub total_bytes: Option<i64>,
     /// The free space on the volume, if the broker reported it.
     pub usable_bytes: Option<i64>,
+    /// Whether the directory takes no new replicas (KIP-1066).
+    pub is_cordoned: bool,
     /// The replicas in the directory.
     pub partitions: Vec<PartitionSize>,
 }
@@ -124,6 +128,18 @@ impl Admin {
     pub async fn api_versions(&self, broker: BrokerId) -> Result<ApiRanges, ClientError> {
         let connection = self.client.connection_to(broker, ConnectionClass::General).await?;
         Ok(connection.api_versions().clone())
+    }
+
+    /// Returns whether a broker knows `cordoned.log.dirs` (KIP-1066). An older Kafka broker stores
+    /// that config, as it does any unknown one, and ignores it.
+    pub(crate) async fn supports_cordons(&self, broker: BrokerId) -> Result<bool, ClientError> {
+        let apis = self.api_versions(broker).await?;
+        Ok(apis.get(&ApiKey::DescribeLogDirs).is_some_and(|(_, max)| *max >= CORDONS_VERSION))
+    }
+
+    /// Returns whether a broker supports ElectLeaders.
+    pub(crate) async fn supports_elections(&self, broker: BrokerId) -> Result<bool, ClientError> {
+        Ok(self.api_versions(broker).await?.contains_key(&ApiKey::ElectLeaders))
     }
 
     /// Returns the log directories and partition sizes of all brokers, and an error for each broker
@@ -238,6 +254,7 @@ fn log_dir(
         path: result.log_dir,
         total_bytes: non_negative(result.total_bytes),
         usable_bytes: non_negative(result.usable_bytes),
+        is_cordoned: result.is_cordoned,
         partitions,
     }
 }

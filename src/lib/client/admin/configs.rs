@@ -261,6 +261,18 @@ impl Admin {
         ResourceChanges::results(&[&change], response).remove(0)
     }
 
+    /// Like [`Admin::alter_configs`], for a broker that is down. A klog cluster accepts that from
+    /// any other broker. Kafka responds with `INVALID_REQUEST`.
+    pub(crate) async fn alter_fenced_broker_configs(
+        &self,
+        broker: BrokerId,
+        changes: &[AlterConfig],
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        let change = (ConfigResource::broker(broker), changes.to_vec());
+        self.send_changes(&[change], validate_only).await?.remove(0).result
+    }
+
     /// Like [`Admin::alter_configs`], for several topics. The changes of each topic are atomic.
     pub async fn alter_topic_configs(
         &self,

@@ -2,12 +2,13 @@
 
 pub mod acls {
     pub use crate::tools::admin::acls::{
-        ANY, ESCAPED_STAR, applies_to_user, combine, display_name, is_for, principal_of, user_of,
+        ANY, ESCAPED_STAR, applies_to_user, check_subnets, combine, display_name, is_for,
+        operation_named, principal_of, user_of,
     };
 }
 
 pub mod balance {
-    pub use crate::tools::admin::balance::{Balance, Load, Pace, Throttles};
+    pub use crate::tools::admin::balance::{Balance, Load, Pace, Throttles, cordoned_brokers};
 }
 
 pub mod groups {
@@ -21,6 +22,10 @@ pub mod health {
         BrokerHealth, BrokerState, Brokers, Controller, Registrations, Trouble, diagnose,
         fetch_quorum, is_full, probe_brokers,
     };
+}
+
+pub mod hidden_topics {
+    pub use crate::tools::admin::hidden_topics::hidden_topics;
 }
 
 pub mod ineffective {

@@ -5,16 +5,18 @@ use klog::internal::config::parse_size;
 use klog::internal::tools::CancellationToken;
 use klog::internal::tools::admin::balance::{Balance, Load, Pace, Throttles};
 use klog::internal::tools::admin::reassignment::ReplicaChange;
-use klog::types::BrokerId;
+use klog::types::{BrokerId, TopicPartition};
 use serde::Serialize;
 
+use super::health::{check_all_topics_visible, name_partitions};
 use crate::args::{self, ConfirmArgs, InvalidValue};
 use crate::cmd::topic::{ChangeKey, parse_brokers};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, Failure};
-use crate::output::Unit;
+use crate::output::keys::PartitionKey;
 use crate::output::report::{Row, count_of, format_size, list_of, or_dash};
+use crate::output::{Output, Unit};
 use crate::process::signals;
 use crate::session::Session;
 
@@ -25,7 +27,9 @@ const ROUNDS_MAX: usize = 4;
 
 #[derive(clap::Args)]
 struct BalanceArgs {
-    /// Move all replicas off these brokers, e.g. 3 or 3,4
+    /// Cordon these brokers and move all their replicas, e.g. 3 or 3,4
+    ///
+    /// To use a broker again, run 'klog config unset cordoned.log.dirs --broker ID', and balance.
     #[arg(long, value_name = "IDS", value_parser = parse_brokers)]
     drain: Vec<Vec<BrokerId>>,
     /// Copy at most this per second and broker, e.g. 50MB
@@ -48,6 +52,25 @@ struct BalanceJson<'a> {
     copied_replicas: usize,
     copied_bytes: i64,
     applied: bool,
+    /// The brokers that are cordoned after the plan.
+    cordoned: Vec<i32>,
+    offline: Vec<PartitionKey>,
+    unelected: Vec<PartitionKey>,
+}
+
+/// The partitions that a balance cannot change.
+struct Leftovers {
+    offline: Vec<TopicPartition>,
+    /// The offline partitions that have a replica on a drained broker.
+    undrained: Vec<TopicPartition>,
+    /// Their preferred leader does not lead, because the brokers lack ElectLeaders.
+    unelected: Vec<TopicPartition>,
+}
+
+impl Leftovers {
+    fn of(plan: &Balance, drained: &[BrokerId], unelected: Vec<TopicPartition>) -> Leftovers {
+        Leftovers { offline: plan.offline.clone(), undrained: plan.offline_on(drained), unelected }
+    }
 }
 
 #[derive(Serialize)]
@@ -79,10 +102,12 @@ impl Row for &BrokerRow<'_> {
 pub fn command() -> Subcommand {
     Subcommand::new("balance", "Even out replicas, leaders and bytes, or drain brokers", run)
         .details(
-            "Shows each broker before and after, and asks. The plan moves few replicas, respects \
-             racks and cordons, keeps each topic spread, and leaves a tenth of each disk free. -v \
-             lists its reassignments. At the end, klog removes the throttles and elects the \
-             preferred leaders.\n\n\
+            "Shows each broker before and after, and asks. The plan spreads each partition over \
+             the racks, evens out each topic, and then evens out the brokers. It moves few \
+             replicas, and leaves a tenth of each disk free. -v lists its reassignments. At the \
+             end, klog removes the throttles and elects the preferred leaders.\n\n\
+             A cordoned broker gets no replica. An offline partition stays as it is, and the \
+             command exits with 1 if it is on a drained broker.\n\n\
              After Ctrl-C or a failure, the started reassignments continue. Run the command again \
              to finish.",
         )
@@ -102,7 +127,7 @@ fn run(args: BalanceArgs, ctx: &Context) -> anyhow::Result<()> {
     let drained = args.drain.concat();
     let session = Session::open_current(ctx)?;
     let plan = session.block_on(Balance::plan(&session.client, &drained, &out))?;
-    super::health::check_all_topics_visible(&session, &plan.cluster)?;
+    check_all_topics_visible(&session, &plan.cluster)?;
     let throttles = session.block_on(Throttles::fetch(&session.client.admin(), &plan.cluster))?;
 
     let row = |(id, [before, after]): (BrokerId, [Load; 2])| {
@@ -118,6 +143,9 @@ fn run(args: BalanceArgs, ctx: &Context) -> anyhow::Result<()> {
         copied_replicas: copies().count(),
         copied_bytes: copies().map(|tp| plan.disks.size_of(tp)).sum(),
         applied: false,
+        cordoned: plan.cordons.existing.union(&plan.cordons.planned).map(|id| id.get()).collect(),
+        offline: Vec::new(),
+        unelected: Vec::new(),
     };
     if !out.json {
         out.print_rows(&brokers)?;
@@ -126,29 +154,87 @@ fn run(args: BalanceArgs, ctx: &Context) -> anyhow::Result<()> {
         out.debug(format!("{tp}: {} → {}", list_of(from), list_of(to)));
     }
 
+    report_cordons(out, &plan, &drained);
+
     let steps = describe_steps(&plan, &throttles, &result);
-    if steps.is_empty() {
-        out.info("the cluster is balanced");
-    } else if args.confirm.dry_run {
-        out.info(format!("would {}; nothing was changed (--dry-run)", steps.join(", ")));
-    } else {
+    let unelected = if plan.can_elect { Vec::new() } else { plan.unelected() };
+    let mut left = Leftovers::of(&plan, &drained, unelected);
+    if !steps.is_empty() && !args.confirm.dry_run {
         session
             .confirm(&format!("Balance the cluster: {}?", steps.join(", ")), args.confirm.yes)?;
         let pace = Pace { partitions_max: args.concurrency, rate: args.throttle };
-        execute_until_current(&session, &plan, throttles, pace, &drained)?;
+        left = execute_until_current(&session, &plan, throttles, pace, &drained)?;
         result.applied = true;
-        out.info(match drained.as_slice() {
-            [] => "the cluster is balanced".to_owned(),
-            ids => format!(
-                "no replica is left on broker {}; stop or cordon it, or new topics will use it",
-                list_of(ids)
-            ),
-        });
     }
+    if steps.is_empty() || result.applied {
+        report_result(out, &plan, &left, &drained);
+    } else {
+        out.info(format!("would {}; nothing was changed (--dry-run)", steps.join(", ")));
+    }
+
     if out.json {
+        result.offline = left.offline.iter().map(PartitionKey::of).collect();
+        result.unelected = left.unelected.iter().map(PartitionKey::of).collect();
         out.print_json(&result)?;
     }
-    Ok(())
+    report_leftovers(out, &left, &drained)
+}
+
+fn report_cordons(out: Output, plan: &Balance, drained: &[BrokerId]) {
+    for id in plan.cordons.existing.iter().filter(|id| !drained.contains(id)) {
+        out.info(format!(
+            "broker {id} is cordoned: it gets no replica, and a partition changes only by leaving \
+             it; {}",
+            uncordon_advice(*id)
+        ));
+    }
+    for (id, reason) in &plan.cordons.impossible {
+        out.warn(format!(
+            "cannot cordon broker {id} ({reason}), so new topics and another balance can fill it \
+             again; after the drain, stop and unregister it"
+        ));
+    }
+}
+
+fn report_result(out: Output, plan: &Balance, left: &Leftovers, drained: &[BrokerId]) {
+    if drained.is_empty() && left.offline.is_empty() && left.unelected.is_empty() {
+        out.info("the cluster is balanced");
+    } else if drained.is_empty() || !left.undrained.is_empty() {
+        out.info("the cluster is balanced, except for the partitions below");
+    } else {
+        out.info(format!("no replica is left on broker {}", list_of(drained)));
+    }
+    for id in drained.iter().filter(|id| !plan.cordons.impossible.contains_key(id)) {
+        out.info(format!("broker {id} is cordoned; {}", uncordon_advice(*id)));
+    }
+}
+
+fn uncordon_advice(id: BrokerId) -> String {
+    format!("to use it again, run: klog config unset cordoned.log.dirs --broker {id}")
+}
+
+/// Fails if a drained broker keeps a replica, because the user is about to remove that broker.
+fn report_leftovers(out: Output, left: &Leftovers, drained: &[BrokerId]) -> anyhow::Result<()> {
+    if !left.unelected.is_empty() {
+        out.warn(format!(
+            "the brokers do not support ElectLeaders, so the preferred leader does not lead {}",
+            name_partitions(&left.unelected)
+        ));
+    }
+    if left.offline.len() > left.undrained.len() {
+        out.warn(format!("offline partitions were left out: {}", name_partitions(&left.offline)));
+    }
+    if left.undrained.is_empty() {
+        return Ok(());
+    }
+    let text = format!(
+        "cannot move {} off broker {}: there is no leader to copy the records from",
+        name_partitions(&left.undrained),
+        list_of(drained)
+    );
+    Err(Failure::failed(Code::NotDone, text)
+        .hint("start a broker that has the records, or delete the topic; then drain again")
+        .into())
 }
 
 fn describe_steps(plan: &Balance, throttles: &Throttles, result: &BalanceJson<'_>) -> Vec<String> {
@@ -162,12 +248,16 @@ fn describe_steps(plan: &Balance, throttles: &Throttles, result: &BalanceJson<'_
             .push(format!("copy {replicas} ({})", format_size(result.copied_bytes.unsigned_abs())));
     }
     let new_leaders = plan.changes.iter().filter(|change| change.from.first() != change.to.first());
-    let elections_count = new_leaders.count() + plan.elections_count();
+    let unelected_count = if plan.can_elect { plan.unelected().len() } else { 0 };
+    let elections_count = new_leaders.count() + unelected_count;
     if elections_count > 0 {
         steps.push(format!("change {}", count_of(elections_count as u64, "leader")));
     }
     if steps.is_empty() && !plan.changes.is_empty() {
         steps.push("cancel the copies to the drained broker".to_owned());
+    }
+    if !plan.cordons.planned.is_empty() {
+        steps.insert(0, format!("cordon broker {}", list_of(&plan.cordons.planned)));
     }
     if throttles.topics().next().is_some() {
         steps.push("remove an earlier throttle".to_owned());
@@ -175,33 +265,33 @@ fn describe_steps(plan: &Balance, throttles: &Throttles, result: &BalanceJson<'_
     steps
 }
 
-/// Carries out the plan, and further ones while topics are created or deleted during a run. A new
-/// topic may be on a drained broker, which the user is about to stop.
+/// Carries out the plan, and further ones while topics are created or deleted during a run.
+/// Without a cordon, a new topic may be on a drained broker, which the user is about to stop.
 fn execute_until_current(
     session: &Session,
     first: &Balance,
     mut throttles: Throttles,
     pace: Pace,
     drained: &[BrokerId],
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Leftovers> {
     let shutdown = signals::install(session.out)?;
     let mut later = None;
     for _ in 0..ROUNDS_MAX {
         let plan = later.as_ref().unwrap_or(first);
-        execute(session, plan, std::mem::take(&mut throttles), pace, &shutdown)?;
+        let unelected = execute(session, plan, std::mem::take(&mut throttles), pace, &shutdown)?;
         let now = session.block_on(session.client.metadata(Topics::All))?;
         if !plan.has_other_partitions(&now) {
-            return Ok(());
+            return Ok(Leftovers::of(plan, drained, unelected));
         }
         let next = session.block_on(Balance::plan(&session.client, drained, &session.out))?;
         if next.changes.is_empty() {
-            return Ok(());
+            return Ok(Leftovers::of(&next, drained, unelected));
         }
         session.out.info("topics were created or deleted meanwhile; balancing again");
         later = Some(next);
     }
     Err(Failure::failed(Code::NotDone, "topics keep being created or deleted")
-        .hint("run the command again; cordon a drained broker, so that it gets no new topics")
+        .hint("run the command again")
         .into())
 }
 
@@ -211,7 +301,7 @@ fn execute(
     throttles: Throttles,
     pace: Pace,
     shutdown: &CancellationToken,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<TopicPartition>> {
     let out = session.out;
     let copying = plan.changes.iter().filter(|change| change.copies_records());
     let total = plan.ongoing.len() + copying.count();
@@ -235,7 +325,7 @@ fn execute(
 
 fn parse_rate(text: &str) -> Result<u64, InvalidValue> {
     let size = text.strip_suffix("/s").unwrap_or(text);
-    let rate = parse_size(size).or_else(|| size.parse().ok());
+    let rate = parse_size(size).or_else(|| args::integer(size).ok());
     rate.filter(|rate| (RATE_MIN..=i64::MAX.unsigned_abs()).contains(rate)).ok_or_else(|| {
         InvalidValue::new("expected at least 1kB per second").hint("give a size such as 50MB")
     })

@@ -120,7 +120,15 @@ pub fn resource_to_change(
 ) -> Result<Resource, Failure> {
     match resource_type {
         kind::TOPIC => Ok(Resource::Topic(name.to_owned())),
-        kind::BROKER => Ok(broker_named(cx, name)?.map_or(Resource::Cluster, Resource::Broker)),
+        kind::BROKER => {
+            // A fenced broker cannot take the request itself, but a drain must cordon it.
+            let image = cx.node.image();
+            let named = name.parse().ok().and_then(BrokerId::new).and_then(|id| image.broker(id));
+            match named {
+                Some(broker) if broker.fenced => Ok(Resource::Broker(broker.id)),
+                _ => Ok(broker_named(cx, name)?.map_or(Resource::Cluster, Resource::Broker)),
+            }
+        }
         kind::GROUP => Ok(Resource::Group(name.to_owned())),
         kind::BROKER_LOGGER => Err((
             ErrorCode::InvalidConfig,

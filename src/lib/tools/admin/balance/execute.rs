@@ -1,6 +1,6 @@
-//! Carries out a balance plan: reassigns a few partitions at a time, removes the throttles, and
-//! elects the preferred leaders. All its state is in the cluster, so another run finishes what this
-//! one has started.
+//! Carries out a balance plan: cordons the drained brokers, reassigns a few partitions at a time,
+//! removes the throttles, and elects the preferred leaders. All its state is in the cluster, so
+//! another run finishes what this one has started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -45,6 +45,7 @@ struct Run<'a> {
 
 impl Balance {
     /// Carries out the plan. `on_progress` gets the number of partitions that have been copied.
+    /// Returns the partitions whose preferred leader the brokers have no API to elect.
     ///
     /// # Cancel safety
     ///
@@ -56,7 +57,7 @@ impl Balance {
         pace: Pace,
         reporter: &dyn Reporter,
         on_progress: &mut dyn FnMut(u64),
-    ) -> Result<(), ToolError> {
+    ) -> Result<Vec<TopicPartition>, ToolError> {
         let admin = client.admin();
         let mut run = Run {
             plan: self,
@@ -66,34 +67,10 @@ impl Balance {
             disks_checked_at: Instant::now(),
             reported_down: BTreeSet::new(),
         };
-        let (copied, reordered): (Vec<_>, Vec<_>) =
-            self.changes.iter().cloned().partition(ReplicaChange::copies_records);
-        let brokers = Vec::from_iter(self.cluster.brokers.keys().copied());
-
-        if pace.rate.is_none() && !self.ongoing.is_empty() && throttles.topics().next().is_some() {
-            reporter.info("the started reassignments keep their throttle; --throttle changes it");
-        }
-        let mut is_limited = false;
-        let mut schedule = Schedule::new(&self.ongoing, copied, pace.partitions_max);
-        while !schedule.is_done() {
-            let next = schedule.take_next();
-            // The throttle comes first, so that no copy runs without it if this run is killed.
-            if let Some(rate) = pace.rate
-                && (!next.is_empty() || !is_limited)
-            {
-                throttles.list(&admin, &Vec::from_iter(schedule.running())).await?;
-                if !is_limited {
-                    throttles.limit(&admin, &brokers, rate, reporter).await?;
-                    is_limited = true;
-                }
-            }
-            if !next.is_empty() {
-                run.start(&next).await?;
-            }
-            run.wait_for_any(&mut schedule).await?;
-        }
-        for batch in reordered.chunks(REORDERED_MAX) {
-            run.start(batch).await?;
+        self.cordons.set(&admin, &self.cluster).await?;
+        if let Err(error) = run.reassign_all(&mut throttles, pace).await {
+            run.release_if_idle(throttles).await;
+            return Err(error);
         }
         throttles.remove(&admin, reporter).await?;
         run.settle().await
@@ -101,6 +78,55 @@ impl Balance {
 }
 
 impl Run<'_> {
+    async fn reassign_all(
+        &mut self,
+        throttles: &mut Throttles,
+        pace: Pace,
+    ) -> Result<(), ToolError> {
+        let Balance { cluster, ongoing, changes, .. } = self.plan;
+        let (copied, reordered): (Vec<_>, Vec<_>) =
+            changes.iter().cloned().partition(ReplicaChange::copies_records);
+        let brokers = Vec::from_iter(cluster.brokers.keys().copied());
+
+        if pace.rate.is_none() && !ongoing.is_empty() && throttles.topics().next().is_some() {
+            self.reporter
+                .info("the started reassignments keep their throttle; --throttle changes it");
+        }
+        let mut is_limited = false;
+        let mut schedule = Schedule::new(ongoing, copied, pace.partitions_max);
+        while !schedule.is_done() {
+            let next = schedule.take_next();
+            // The throttle comes first, so that no copy runs without it if this run is killed.
+            if let Some(rate) = pace.rate
+                && (!next.is_empty() || !is_limited)
+            {
+                throttles.list(&self.admin, &Vec::from_iter(schedule.running())).await?;
+                if !is_limited {
+                    throttles.limit(&self.admin, &brokers, rate, self.reporter).await?;
+                    is_limited = true;
+                }
+            }
+            if !next.is_empty() {
+                self.start(&next).await?;
+            }
+            self.wait_for_any(&mut schedule).await?;
+        }
+        for batch in reordered.chunks(REORDERED_MAX) {
+            self.start(batch).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the throttles of a failed run, unless a reassignment still needs them.
+    async fn release_if_idle(&self, throttles: Throttles) {
+        let ongoing = self.admin.clone().within(DISK_INTERVAL).list_reassignments(None).await;
+        if ongoing.is_ok_and(|ongoing| ongoing.is_empty())
+            && let Err(error) = throttles.remove(&self.admin, self.reporter).await
+        {
+            self.reporter.debug(&format!("cannot remove the throttle: {error}"));
+        }
+    }
+
     async fn start(&self, batch: &[ReplicaChange]) -> Result<(), ToolError> {
         // A balance can take hours, and must not undo what an operator has changed meanwhile.
         let names = BTreeSet::from_iter(batch.iter().map(|change| change.tp.topic.clone()));
@@ -108,7 +134,7 @@ impl Run<'_> {
         let mut request = Vec::new();
         for ReplicaChange { tp, from, to } in batch {
             let Some(partition) = now.partition(tp) else { continue };
-            if partition.replicas != *from && !self.plan.moving.contains(tp) {
+            if partition.replicas != *from && !self.plan.moving.contains_key(tp) {
                 return Err(not_done(format!("the replicas of {tp} changed after the plan")));
             }
             request.push((tp.clone(), Some(to.clone())));
@@ -203,7 +229,8 @@ impl Run<'_> {
     }
 
     /// Waits until every partition has its planned replicas, and its preferred leader leads.
-    async fn settle(&self) -> Result<(), ToolError> {
+    /// Returns the partitions that it does not lead, if the brokers lack ElectLeaders.
+    async fn settle(&self) -> Result<Vec<TopicPartition>, ToolError> {
         let changes = self.plan.ongoing.iter().chain(&self.plan.changes);
         let targets: BTreeMap<&TopicPartition, &[BrokerId]> =
             changes.map(|change| (&change.tp, &change.to[..])).collect();
@@ -224,14 +251,18 @@ impl Run<'_> {
                     )));
                 }
                 Some(_) => {}
-                None if unelected.is_empty() => return Ok(()),
+                None if unelected.is_empty() => return Ok(unelected),
                 None if is_late => {
                     let text = format!("the preferred leader of {} was not elected", unelected[0]);
                     return Err(not_done(text));
                 }
                 None => {
+                    let results = match self.admin.elect_leaders(Some(&unelected), false).await {
+                        Err(error) if error.is_unsupported() => return Ok(unelected),
+                        results => results?,
+                    };
                     // The next metadata tells whether it has worked.
-                    for (tp, result) in self.admin.elect_leaders(Some(&unelected), false).await? {
+                    for (tp, result) in results {
                         if let Err(error) = result {
                             self.reporter.debug(&format!("no election for {tp}: {error}"));
                         }

@@ -1,5 +1,6 @@
 //! Balances the replicas, bytes and leaders of a cluster's brokers, and drains brokers.
 
+mod cordon;
 mod execute;
 mod schedule;
 #[cfg(test)]
@@ -10,9 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
+pub use self::cordon::{Cordons, cordoned_brokers};
 pub use self::execute::Pace;
 pub use self::throttle::Throttles;
-use super::reassignment::{Disks, Planner, ReplicaChange};
+use super::reassignment::{Disks, Planner, ReplicaChange, too_few_brokers};
 use crate::client::{Admin, Client, Cluster, LogDirInfo, PartitionInfo, Reassignment};
 use crate::records::text::list_of;
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
@@ -29,8 +31,14 @@ pub struct Balance {
     pub changes: Vec<ReplicaChange>,
     /// The sizes of the partitions.
     pub disks: Disks,
-    /// The partitions that had a reassignment when the plan was made.
-    moving: BTreeSet<TopicPartition>,
+    /// The cordons before and after the plan.
+    pub cordons: Cordons,
+    /// The partitions that have no leader to copy from. The plan leaves them out.
+    pub offline: Vec<TopicPartition>,
+    /// Whether the brokers support ElectLeaders.
+    pub can_elect: bool,
+    /// The partitions that had a reassignment when the plan was made, with all their replicas.
+    moving: BTreeMap<TopicPartition, Vec<BrokerId>>,
     dirs: Vec<LogDirInfo>,
 }
 
@@ -70,12 +78,18 @@ impl Balance {
             reporter.warn("the brokers report no sizes, so the plan counts only replicas");
         }
         check_exist(&admin, &cluster, &ongoing, drained).await?;
-        let cordoned = admin.cordoned_brokers(cluster.brokers.keys().copied()).await;
+        let cordons = Cordons::plan(&admin, &cluster, &dirs, drained).await?;
         let disks = Disks::new(&dirs);
-        let mut changes = plan_changes(&cluster, &cordoned, drained, disks.clone())?;
+        let mut changes = plan_changes(&cluster, &cordons.existing, drained, disks.clone())?;
+        let leaderless = partitions(&cluster).filter(|(_, partition)| partition.is_leaderless());
+        let offline = BTreeSet::from_iter(leaderless.map(|(tp, _)| tp));
+        let mut can_elect = false;
+        if let Some(id) = cluster.brokers.keys().next() {
+            can_elect = admin.supports_elections(*id).await?;
+        }
 
         let mut started = Vec::new();
-        for moving in &ongoing {
+        for moving in ongoing.iter().filter(|moving| !offline.contains(&moving.tp)) {
             // A copy to a drained broker is replaced at once, because that broker may be down.
             let is_futile = moving.adding.iter().any(|id| drained.contains(id));
             match changes.iter_mut().find(|change| is_futile && change.tp == moving.tp) {
@@ -87,8 +101,27 @@ impl Balance {
                 }),
             }
         }
-        let moving = ongoing.into_iter().map(|moving| moving.tp).collect();
-        Ok(Balance { cluster, ongoing: started, changes, disks, moving, dirs })
+        Ok(Balance {
+            cluster,
+            ongoing: started,
+            changes,
+            disks,
+            cordons,
+            offline: Vec::from_iter(offline),
+            can_elect,
+            moving: ongoing.into_iter().map(|moving| (moving.tp, moving.replicas)).collect(),
+            dirs,
+        })
+    }
+
+    /// Returns the offline partitions that keep a replica on one of `brokers`.
+    pub fn offline_on(&self, brokers: &[BrokerId]) -> Vec<TopicPartition> {
+        let is_held = |tp: &&TopicPartition| {
+            let planned = self.cluster.partition(tp).map(|partition| &partition.replicas);
+            let replicas = self.moving.get(*tp).or(planned);
+            replicas.is_some_and(|replicas| replicas.iter().any(|id| brokers.contains(id)))
+        };
+        self.offline.iter().filter(is_held).cloned().collect()
     }
 
     /// Returns whether `now` has other partitions than those that were planned.
@@ -109,7 +142,8 @@ impl Balance {
             let bytes = self.disks.size_of(&tp);
             let before = origins.get(&tp).copied().unwrap_or(&partition.replicas);
             let after = targets.get(&tp).copied().unwrap_or(&partition.replicas);
-            let states = [(before, partition.leader), (after, after.first().copied())];
+            let next_leader = after.first().copied().filter(|_| !partition.is_leaderless());
+            let states = [(before, partition.leader), (after, next_leader)];
             for (time, (replicas, leader)) in states.into_iter().enumerate() {
                 for id in replicas {
                     let load = &mut loads.entry(*id).or_default()[time];
@@ -122,10 +156,10 @@ impl Balance {
         loads
     }
 
-    /// Returns the number of partitions that only need their preferred leader elected.
-    pub fn elections_count(&self) -> usize {
+    /// Returns the partitions that only need their preferred leader elected.
+    pub fn unelected(&self) -> Vec<TopicPartition> {
         let changed = BTreeSet::from_iter(self.changes.iter().map(|change| &change.tp));
-        unelected(&self.cluster).iter().filter(|tp| !changed.contains(tp)).count()
+        unelected(&self.cluster).into_iter().filter(|tp| !changed.contains(tp)).collect()
     }
 }
 
@@ -142,12 +176,20 @@ fn plan_changes(
         return Err(ToolError::new(ToolErrorKind::TooFewBrokers, "no broker would be left"));
     }
 
+    // Kafka rejects a target that names a cordoned broker, so a drained partition leaves those too.
+    let open = Vec::from_iter(staying.iter().copied().filter(|id| !cordoned.contains(id)));
     let mut planner = Planner::new(cluster, cordoned).with_disks(disks);
     let mut changes = Vec::new();
     for topic in cluster.topics.values() {
-        for partition in &topic.partitions {
+        for partition in topic.partitions.iter().filter(|it| !it.is_leaderless()) {
             if partition.replicas.iter().any(|id| drained.contains(id)) {
-                changes.extend(planner.plan(topic, &[partition], None, &staying)?);
+                let count = partition.replicas.len();
+                if open.len() < count {
+                    let allowed = BTreeSet::from_iter(staying);
+                    let usable = BTreeSet::from_iter(open);
+                    return Err(too_few_brokers(topic, count, &allowed, &usable));
+                }
+                changes.extend(planner.plan(topic, &[partition], None, &open)?);
             } else {
                 let replicas = partition.replicas.clone();
                 let tp = topic.tp(partition);
@@ -160,25 +202,14 @@ fn plan_changes(
     Ok(changes)
 }
 
-/// Checks that every reassignment could complete.
+/// Fails if a broker with replicas is down and not drained.
 fn check_brokers(cluster: &Cluster, drained: &[BrokerId]) -> Result<(), ToolError> {
-    let mut down = BTreeSet::new();
-    let mut leaderless = None;
-    for (tp, partition) in partitions(cluster) {
-        down.extend(partition.replicas.iter().filter(|id| !cluster.brokers.contains_key(id)));
-        if partition.is_leaderless() {
-            leaderless = Some(tp);
-        }
-    }
+    let holders = partitions(cluster).flat_map(|(_, partition)| &partition.replicas);
+    let down = BTreeSet::from_iter(holders.copied().filter(|id| !cluster.brokers.contains_key(id)));
     if let Some(id) = down.iter().find(|id| !drained.contains(id)) {
         let text = format!("broker {id} has replicas, but is down");
         return Err(ToolError::new(ToolErrorKind::UnknownBroker, text)
             .hint(format!("start it, or move its replicas to the others with --drain {id}")));
-    }
-    if let Some(tp) = leaderless {
-        let text = format!("{tp} has no leader to copy its records from");
-        return Err(ToolError::new(ToolErrorKind::NotDone, text)
-            .hint("start a broker that has them; see 'klog topic describe --health offline'"));
     }
     Ok(())
 }
@@ -214,7 +245,9 @@ async fn check_exist(
 fn unelected(cluster: &Cluster) -> Vec<TopicPartition> {
     let is_unelected = |partition: &PartitionInfo| {
         let preferred = partition.replicas.first();
-        preferred.is_some_and(|id| partition.leader != Some(*id) && partition.in_sync.contains(id))
+        let is_ready = |id: &BrokerId| partition.synced().any(|synced| synced == *id);
+        !partition.is_leaderless()
+            && preferred.is_some_and(|id| partition.leader != Some(*id) && is_ready(id))
     };
     partitions(cluster).filter(|(_, partition)| is_unelected(partition)).map(|(tp, _)| tp).collect()
 }

@@ -35,10 +35,18 @@ impl Case {
         let held = partitions(&self.cluster).map(|(_, partition)| &partition.replicas[..]);
         let mut placement = Placement::new(hosts, held);
         placement.begin_topic(std::iter::empty());
+        let mut assignment = Vec::new();
+        for bytes in sizes {
+            assignment.push((placement.place(factor).unwrap(), *bytes));
+        }
+        self.add_assigned(assignment);
+    }
+
+    /// Adds a topic whose partitions have these replicas and sizes.
+    fn add_assigned(&mut self, assignment: Vec<(Vec<BrokerId>, i64)>) {
         let name = TopicName::new(&format!("t{}", self.cluster.topics.len())).unwrap();
         let mut topic = TopicInfo { name, id: None, internal: false, partitions: Vec::new() };
-        for (index, bytes) in (0..).zip(sizes) {
-            let replicas = placement.place(factor).unwrap();
+        for (index, (replicas, bytes)) in (0..).zip(assignment) {
             let partition = PartitionInfo {
                 index: PartitionIndex::new(index).unwrap(),
                 leader: Some(replicas[0]),
@@ -48,10 +56,16 @@ impl Case {
                 replicas,
                 offline: Vec::new(),
             };
-            self.sizes.insert(topic.tp(&partition), *bytes);
+            self.sizes.insert(topic.tp(&partition), bytes);
             topic.partitions.push(partition);
         }
         self.cluster.topics.insert(topic.name.clone(), topic);
+    }
+
+    /// Returns the number of racks of these brokers. One without a rack counts as its own.
+    fn racks_count(&self, ids: &[BrokerId]) -> usize {
+        let rack_of = |id: &BrokerId| self.cluster.brokers[id].rack.as_deref().ok_or(*id);
+        BTreeSet::from_iter(ids.iter().map(rack_of)).len()
     }
 
     fn plan(&self, drained: &[BrokerId]) -> Result<Balance, ToolError> {
@@ -63,25 +77,34 @@ impl Case {
                 path: String::new(),
                 total_bytes: Some(100 * GIB),
                 usable_bytes: self.free_bytes.get(broker).copied(),
+                is_cordoned: self.cordoned.contains(broker),
                 partitions: held.map(size).collect(),
             }
         };
         let dirs = Vec::from_iter(self.cluster.brokers.keys().map(dir));
         let disks = Disks::new(&dirs);
-        let changes = plan_changes(&self.cluster, &self.cordoned, drained, disks.clone())?;
-        let cluster = self.cluster.clone();
-        Ok(Balance { cluster, ongoing: Vec::new(), changes, disks, moving: BTreeSet::new(), dirs })
+        let changes =
+            plan_changes(&self.cluster, &cordoned_brokers(&dirs), drained, disks.clone())?;
+        Ok(Balance {
+            cluster: self.cluster.clone(),
+            ongoing: Vec::new(),
+            changes,
+            disks,
+            cordons: Cordons::default(),
+            offline: Vec::new(),
+            can_elect: true,
+            moving: BTreeMap::new(),
+            dirs,
+        })
     }
 
     /// Applies the plan, checks what holds for every plan, and returns the loads and the copies.
     fn balance(&mut self, drained: &[BrokerId]) -> (Vec<Load>, usize) {
         let plan = self.plan(drained).unwrap();
         for ReplicaChange { tp, from, to } in &plan.changes {
-            let racks = |ids: &[BrokerId]| {
-                BTreeSet::from_iter(ids.iter().map(|id| &plan.cluster.brokers[id].rack)).len()
-            };
             assert_eq!(BTreeSet::from_iter(to).len(), from.len(), "{tp}");
-            assert!(!drained.is_empty() || racks(to) >= racks(from), "{tp}");
+            assert!(!drained.is_empty() || self.racks_count(to) >= self.racks_count(from), "{tp}");
+            assert!(to.iter().all(|id| !self.cordoned.contains(id)), "Kafka rejects {tp}: {to:?}");
             let topic = self.cluster.topics.get_mut(&tp.topic).unwrap();
             let partition = &mut topic.partitions[tp.partition.get() as usize];
             partition.replicas = to.clone();
@@ -101,6 +124,24 @@ fn range(values: impl Iterator<Item = usize> + Clone) -> usize {
     values.clone().max().unwrap() - values.min().unwrap()
 }
 
+/// Returns how many of a topic's partitions each of `brokers` holds.
+fn replicas_of(topic: &TopicInfo, brokers: &[BrokerId]) -> Vec<usize> {
+    let count = |id| topic.partitions.iter().filter(|it| it.replicas.contains(id)).count();
+    brokers.iter().map(count).collect()
+}
+
+fn leaders_of(topic: &TopicInfo, brokers: &[BrokerId]) -> Vec<usize> {
+    let count = |id: &BrokerId| topic.partitions.iter().filter(|it| it.replicas[0] == *id).count();
+    brokers.iter().map(count).collect()
+}
+
+/// Returns the copies that at least are needed to spread `total` replicas evenly.
+fn fewest_copies(mut held: Vec<usize>, total: usize) -> usize {
+    held.sort_by_key(|count| std::cmp::Reverse(*count));
+    let share = |rank| total / held.len() + usize::from(rank < total % held.len());
+    (0..held.len()).map(|rank| share(rank).saturating_sub(held[rank])).sum()
+}
+
 fn grown(before: &str, added: &str, factor: usize, sizes: &[i64]) -> Case {
     let mut case = Case::default();
     case.add_brokers(before);
@@ -117,6 +158,45 @@ fn new_broker_gets_its_share_of_every_topic() {
     let (loads, copies) = case.balance(&[]);
     assert_eq!(loads, [Load { replicas: 27, leaders: 9, bytes: 9 * GIB + 18 }; 4]);
     assert_eq!(copies, 27);
+}
+
+#[test]
+fn empty_topic_does_not_stand_in_for_a_full_one() {
+    let mut case = grown("---", "-", 3, &[1; 12]);
+    // The controller gives the new broker more than its share of this one.
+    case.add_topic(3, &[0; 50]);
+    case.balance(&[]);
+    let topic = case.cluster.topics.values().next().unwrap();
+    let brokers = [1, 2, 3, 4].map(id);
+    assert_eq!(replicas_of(topic, &brokers), [9; 4]);
+    assert_eq!(leaders_of(topic, &brokers), [3; 4]);
+}
+
+#[test]
+fn partition_leaves_a_rack_only_for_a_known_one() {
+    for (racks, copies) in [("aabb", 2), ("aa--", 0), ("aaaa", 0)] {
+        let mut case = Case::default();
+        case.add_brokers(racks);
+        case.add_assigned(vec![(vec![id(1), id(2)], 1), (vec![id(3), id(4)], 1)]);
+        assert_eq!(case.balance(&[]).1, copies, "{racks}");
+    }
+}
+
+#[test]
+fn offline_partition_is_left_out() {
+    let mut case = grown("-", "-", 1, &[1; 5]);
+    case.cluster.topics.values_mut().next().unwrap().partitions[0].leader = None;
+    assert_eq!(replicas(&case.balance(&[]).0), [3, 2]);
+    assert_eq!(replicas(&case.balance(&[id(1)]).0), [1, 4]);
+}
+
+#[test]
+fn drained_partition_leaves_a_cordoned_broker_too() {
+    let mut case = grown("--", "--", 2, &[1; 4]);
+    case.cordoned.insert(id(2));
+    let error = case.plan(&[id(1), id(4)]).unwrap_err();
+    assert!(error.message.contains("cordoned: 2"), "{}", error.message);
+    assert_eq!(replicas(&case.balance(&[id(1)]).0), [0, 0, 4, 4]);
 }
 
 #[test]
@@ -179,10 +259,14 @@ fn random_clusters_get_even_with_nearly_the_fewest_copies() {
         let mut before = case.plan(&drained).unwrap().loads();
         let total: usize = before.values().map(|[now, _]| now.replicas).sum();
         before.retain(|id, _| !drained.contains(id));
-        let mut held = Vec::from_iter(before.values().map(|[now, _]| now.replicas));
-        held.sort_by_key(|count| std::cmp::Reverse(*count));
-        let share = |rank| total / held.len() + usize::from(rank < total % held.len());
-        fewest_sum += (0..held.len()).map(|i| share(i).saturating_sub(held[i])).sum::<usize>();
+        let held = Vec::from_iter(before.values().map(|[now, _]| now.replicas));
+        let brokers = Vec::from_iter(before.into_keys());
+        let for_topic = |topic: &TopicInfo| {
+            let total = topic.partitions.iter().map(|it| it.replicas.len()).sum();
+            fewest_copies(replicas_of(topic, &brokers), total)
+        };
+        let for_topics: usize = case.cluster.topics.values().map(for_topic).sum();
+        fewest_sum += for_topics.max(fewest_copies(held, total));
 
         let (loads, copies) = case.balance(&drained);
         copies_sum += copies;
@@ -192,6 +276,84 @@ fn random_clusters_get_even_with_nearly_the_fewest_copies() {
         assert_eq!(staying.map(|(_, load)| load.replicas).sum::<usize>(), total, "{seed}");
     }
     assert!(copies_sum * 100 <= fewest_sum * 105, "{copies_sum} against {fewest_sum}");
+}
+
+/// Returns a cluster whose topics lie on random brokers, whatever their racks.
+fn scattered(random: &mut fastrand::Rng, racks: &str) -> Case {
+    let mut case = Case::default();
+    case.add_brokers(racks);
+    for _ in 0..random.usize(1..8) {
+        let factor = random.usize(1..=3);
+        let mut brokers = Vec::from_iter(case.cluster.brokers.keys().copied());
+        random.shuffle(&mut brokers);
+        brokers.truncate(random.usize(factor..=racks.len()));
+        let mut assignment = Vec::new();
+        for _ in 0..random.usize(1..25) {
+            random.shuffle(&mut brokers);
+            assignment.push((brokers[..factor].to_vec(), 1 << random.u32(10..30)));
+        }
+        case.add_assigned(assignment);
+    }
+    case
+}
+
+/// Checks that no replica could go to a broker with two fewer of its topic without losing a rack.
+fn check_no_better_move(case: &Case, topic: &TopicInfo, brokers: &[BrokerId], context: &str) {
+    let counts = BTreeMap::from_iter(brokers.iter().copied().zip(replicas_of(topic, brokers)));
+    for PartitionInfo { replicas, .. } in &topic.partitions {
+        for (position, from) in replicas.iter().enumerate() {
+            for to in brokers.iter().filter(|to| !replicas.contains(to)) {
+                let mut moved = replicas.clone();
+                moved[position] = *to;
+                let loses_rack = case.racks_count(&moved) < case.racks_count(replicas);
+                assert!(loses_rack || counts[from] <= counts[to] + 1, "{context}: {counts:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn every_topic_of_a_random_cluster_is_spread_over_racks_and_brokers() {
+    for seed in 0..300 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let racks = match seed % 3 {
+            0 => "-".repeat(random.usize(4..10)),
+            1 => "abcd"[..random.usize(2..=4)].repeat(random.usize(2..4)),
+            _ => String::from_iter((0..random.usize(4..10)).map(|_| random.char('a'..='d'))),
+        };
+        let mut case = scattered(&mut random, &racks);
+        let drained = Vec::from_iter(random.bool().then(|| id(random.usize(1..=racks.len()))));
+        case.balance(&drained);
+
+        let mut brokers = Vec::from_iter(case.cluster.brokers.keys().copied());
+        brokers.retain(|id| !drained.contains(id));
+        let has_equal_racks = seed % 3 == 0 || (seed % 3 == 1 && drained.is_empty());
+        for topic in case.cluster.topics.values() {
+            let context = format!("seed {seed}, racks {racks}, topic {}", topic.name);
+            for PartitionInfo { replicas, .. } in &topic.partitions {
+                let racks_max = replicas.len().min(case.racks_count(&brokers));
+                assert_eq!(case.racks_count(replicas), racks_max, "{context}");
+                assert!(replicas.iter().all(|id| brokers.contains(id)), "{context}");
+            }
+            check_no_better_move(&case, topic, &brokers, &context);
+            if has_equal_racks {
+                for counts in [replicas_of(topic, &brokers), leaders_of(topic, &brokers)] {
+                    assert!(range(counts.iter().copied()) <= 1, "{context}: {counts:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn no_target_in_a_random_cluster_names_a_cordoned_broker() {
+    for seed in 0..100 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let mut case = scattered(&mut random, ["------", "abcabc"][seed as usize % 2]);
+        case.cordoned.extend([id(random.usize(1..=6)), id(random.usize(1..=6))]);
+        let drained = Vec::from_iter(random.bool().then(|| id(random.usize(1..=6))));
+        case.balance(&drained);
+    }
 }
 
 #[test]

@@ -27,8 +27,7 @@ pub struct Throttles {
     standing: BTreeSet<(String, String)>,
     /// The changes that undo the rates of each broker.
     undo: BTreeMap<BrokerId, Vec<AlterConfig>>,
-    /// The brokers that may have the rates of an earlier run, but are down. Only a broker itself
-    /// accepts a change of its configs.
+    /// The brokers that may have the rates of an earlier run, but are down.
     down: BTreeSet<BrokerId>,
 }
 
@@ -54,8 +53,7 @@ impl Throttles {
             }
         }
         if !throttles.lists.is_empty() {
-            let undo = Vec::from(RATES.map(|key| change(key, AlterOp::Delete)));
-            throttles.undo = cluster.brokers.keys().map(|id| (*id, undo.clone())).collect();
+            throttles.undo = cluster.brokers.keys().map(|id| (*id, rate_deletions())).collect();
             let partitions = cluster.topics.values().flat_map(|topic| &topic.partitions);
             let holders = partitions.flat_map(|partition| &partition.replicas).copied();
             throttles.down = holders.filter(|id| !cluster.brokers.contains_key(id)).collect();
@@ -133,19 +131,22 @@ impl Throttles {
         admin: &Admin,
         reporter: &dyn Reporter,
     ) -> Result<(), ClientError> {
-        let mut down = self.down;
-        for (id, undo) in &self.undo {
-            match admin.alter_configs(&ConfigResource::broker(*id), undo, false).await {
-                Err(ClientError::Connect { .. }) => _ = down.insert(*id),
+        let mut down = BTreeMap::from_iter(self.down.into_iter().map(|id| (id, rate_deletions())));
+        for (id, undo) in self.undo {
+            match admin.alter_configs(&ConfigResource::broker(id), &undo, false).await {
+                Err(ClientError::Connect { .. }) => _ = down.insert(id, undo),
                 result => result?,
             }
         }
-        for id in down {
-            reporter.warn(&format!(
-                "broker {id} is down and keeps any throttled rates, which apply to no replica; if \
-                 it returns, run: klog config unset {} --broker {id}",
-                RATES.join(" ")
-            ));
+        for (id, undo) in down {
+            if let Err(error) = admin.alter_fenced_broker_configs(id, &undo, false).await {
+                reporter.debug(&error.to_string());
+                reporter.warn(&format!(
+                    "broker {id} is down and keeps any throttled rates, which apply to no replica; \
+                     if it returns, run: klog config unset {} --broker {id}",
+                    RATES.join(" ")
+                ));
+            }
         }
         remove_lists(admin, self.lists).await
     }
@@ -172,6 +173,10 @@ async fn alter_topics(
         }
     }
     Ok(())
+}
+
+fn rate_deletions() -> Vec<AlterConfig> {
+    Vec::from(RATES.map(|key| change(key, AlterOp::Delete)))
 }
 
 fn change(key: &str, op: AlterOp) -> AlterConfig {

@@ -112,10 +112,7 @@ fn partitions(observed: &Observation, affected: &[TopicPartition], what: &str) -
     let is_current =
         matches!(observed.controller, Controller::Active(_)) && !observed.brokers.has_unreachable();
     if !affected.is_empty() {
-        // Otherwise the many partitions of __consumer_offsets would hide the user's own.
-        let (internal, own): (Vec<_>, Vec<_>) =
-            affected.iter().partition(|tp| tp.topic.is_internal());
-        (Status::Unhealthy, format!("{counted}: {}", name_some(&[own, internal].concat())))
+        (Status::Unhealthy, format!("{counted}: {}", name_partitions(affected)))
     } else if !matches!(observed.visibility, Visibility::All) {
         (Status::Unknown, format!("{counted} in the checked topics"))
     } else if !is_current {
@@ -178,6 +175,12 @@ fn transactions(observed: &Observation) -> (Status, String) {
     } else {
         (Status::Unknown, "0 hanging in the checked partitions".to_owned())
     }
+}
+
+pub fn name_partitions(tps: &[TopicPartition]) -> String {
+    // Otherwise the many partitions of __consumer_offsets would hide the user's own.
+    let (internal, own): (Vec<_>, Vec<_>) = tps.iter().partition(|tp| tp.topic.is_internal());
+    name_some(&[own, internal].concat())
 }
 
 pub fn name_some(items: &[impl ToString]) -> String {

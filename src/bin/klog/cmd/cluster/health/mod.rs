@@ -11,7 +11,8 @@ use klog::client::ErrorCode;
 use klog::internal::tools::admin::health::BrokerHealth;
 use serde::Serialize;
 
-use self::checks::{Check, Status};
+pub use self::checks::name_partitions;
+use self::checks::{Check, Status, name_some};
 use self::observe::Observation;
 pub use self::observe::check_all_topics_visible;
 use crate::command::{Resource, Scope, Subcommand};
@@ -41,6 +42,8 @@ struct HealthJson<'a> {
     partitions: usize,
     offline: Vec<PartitionKey>,
     under_replicated: Vec<PartitionKey>,
+    /// The partitions that have several replicas in one rack, and none in another.
+    same_rack: Vec<PartitionKey>,
     /// The topics with a forgotten replication throttle.
     throttled: &'a [String],
 }
@@ -53,7 +56,8 @@ pub fn command() -> Subcommand {
              transaction is hanging. A broker is missing if the metadata does \
              not list it, but it has replicas or is still registered. Kafka before 4.0 cannot \
              list a stopped broker that has no replicas. A replica that a reassignment is adding \
-             does not make its partition under-replicated.\n\n\
+             does not make its partition under-replicated. A warning names the partitions that \
+             could be in more racks.\n\n\
              It also exits with 1 if the health is unknown. To see everything, the user needs the \
              right to describe the cluster and all topics. While a transaction is open, it also \
              needs to read its topics and to describe all transactional ids.",
@@ -80,17 +84,25 @@ fn run(args: HealthArgs, ctx: &Context) -> anyhow::Result<()> {
             partitions: observed.partitions_count,
             offline: observed.offline.iter().map(PartitionKey::of).collect(),
             under_replicated: observed.under_replicated.iter().map(PartitionKey::of).collect(),
+            same_rack: observed.same_rack.iter().map(PartitionKey::of).collect(),
             throttled: &observed.throttled,
         })?;
     } else {
         out.print_rows(&checks)?;
     }
 
+    if !observed.same_rack.is_empty() {
+        out.warn(format!(
+            "the replicas of {} share a rack, although another one has none; 'klog cluster \
+             balance' spreads them",
+            name_partitions(&observed.same_rack)
+        ));
+    }
     if !observed.throttled.is_empty() {
         out.warn(format!(
             "no reassignment needs the replication throttle of {}, which slows the recovery of \
              followers; 'klog cluster balance' removes it",
-            checks::name_some(&observed.throttled)
+            name_some(&observed.throttled)
         ));
     }
     match status {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klog::client::{ClientError, Cluster, ErrorCode, LogDirInfo, Topics};
-use klog::internal::tools::admin::balance::Throttles;
+use klog::internal::tools::admin::balance::{Throttles, cordoned_brokers};
 use klog::internal::tools::admin::health::{BrokerState, Brokers, Controller, Registrations};
 use klog::types::{BrokerId, TopicName, TopicPartition};
 
@@ -27,6 +27,8 @@ pub struct Observation {
     pub partitions_count: usize,
     pub offline: Vec<TopicPartition>,
     pub under_replicated: Vec<TopicPartition>,
+    /// The partitions that have several replicas in one rack, and none in another.
+    pub same_rack: Vec<TopicPartition>,
     pub visibility: Visibility,
     pub log_dirs: Result<LogDirs, ClientError>,
     pub transactions: Transactions,
@@ -89,6 +91,7 @@ impl Observation {
             partitions_count: 0,
             offline: Vec::new(),
             under_replicated: Vec::new(),
+            same_rack: Vec::new(),
             visibility,
             log_dirs,
             transactions,
@@ -105,6 +108,7 @@ impl Observation {
                 Reassignments::fetch(session, cluster.topics.values(), BROKER_TIMEOUT)
             }
         };
+        let racks = self.open_racks(cluster);
         for topic in cluster.topics.values() {
             for partition in &topic.partitions {
                 self.partitions_count += 1;
@@ -115,9 +119,37 @@ impl Observation {
                 if partition.synced().count() + catching_up < partition.replicas.len() {
                     self.under_replicated.push(topic.tp(partition));
                 }
+                // A moving partition lists its old and its new replicas.
+                if catching_up == 0 && could_use_more_racks(cluster, &partition.replicas, &racks) {
+                    self.same_rack.push(topic.tp(partition));
+                }
             }
         }
     }
+
+    /// Returns the racks in which a broker takes new replicas.
+    fn open_racks<'c>(&self, cluster: &'c Cluster) -> BTreeSet<&'c str> {
+        let cordoned = match &self.log_dirs {
+            Ok((dirs, _)) => cordoned_brokers(dirs),
+            Err(_) => BTreeSet::new(),
+        };
+        let open = cluster.brokers.values().filter(|broker| !cordoned.contains(&broker.id));
+        open.filter_map(|broker| broker.rack.as_deref()).collect()
+    }
+}
+
+/// Returns whether two of the `replicas` share a rack, while one of `racks` has none. The rack of a
+/// broker that is down is unknown, so its partitions are not judged.
+fn could_use_more_racks(cluster: &Cluster, replicas: &[BrokerId], racks: &BTreeSet<&str>) -> bool {
+    let mut used = BTreeSet::new();
+    let mut is_shared = false;
+    for id in replicas {
+        let Some(broker) = cluster.brokers.get(id) else { return false };
+        if let Some(rack) = broker.rack.as_deref() {
+            is_shared |= !used.insert(rack);
+        }
+    }
+    is_shared && !racks.is_subset(&used)
 }
 
 /// Returns the throttled topics that no reassignment needs, as far as the user may see their configs.
