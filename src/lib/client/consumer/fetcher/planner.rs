@@ -52,8 +52,12 @@ impl Fetcher {
         let shared = Arc::clone(&self.shared);
         let mut state = shared.state();
         let is_full = shared.is_full(&state);
-        let may_wait = state.merge_fetch_bytes.is_none()
-            || !state.partitions.values().any(|assigned| assigned.is_end_stale);
+        // A partition that is about to be fetched must not queue behind a fetch that waits.
+        let is_merging = state.merge_fetch_bytes.is_some();
+        let is_imminent = |assigned: &PartitionState| {
+            is_merging && assigned.is_end_stale || is_about_to_start(assigned)
+        };
+        let may_wait = !state.partitions.values().any(is_imminent);
 
         // Empty responses for other partitions, including those still in flight, must not delay a
         // resumed partition.
@@ -249,6 +253,13 @@ impl Planner<'_> {
 fn retry_timeout(state: &State) -> Option<Duration> {
     let timeout = state.retry_timeout?;
     Some(if state.unreachable.is_some() { timeout.min(UNREACHABLE_TIMEOUT) } else { timeout })
+}
+
+/// Returns whether the partition only lacks a position, and no attempt to resolve that has failed.
+fn is_about_to_start(assigned: &PartitionState) -> bool {
+    let has_failed =
+        assigned.failed || assigned.resolve_failures > 0 || assigned.missing_since.is_some();
+    assigned.pending_seek.is_some() && !assigned.paused && !has_failed
 }
 
 /// Returns the offset to fetch from, or `None` if the partition must not be fetched.

@@ -170,6 +170,20 @@ fn seek(
 }
 
 #[test]
+fn fetch_does_not_wait_while_a_partition_is_about_to_start() {
+    let (mut fetcher, _, fetches) = setup();
+    let may_wait = |fetcher: &mut Fetcher| {
+        let (_, mode) = fetcher.plan_fetches(Instant::now(), &mut Instant::now());
+        mode.may_wait
+    };
+    assert!(may_wait(&mut fetcher));
+    let (tp, token) = seek(&fetcher, &fetches);
+    assert!(!may_wait(&mut fetcher));
+    fetcher.on_resolved(&tp, token, Err(ClientError::NoLeader { tp: tp.clone() }));
+    assert!(may_wait(&mut fetcher), "a partition without a leader may never start");
+}
+
+#[test]
 fn retriable_error_is_recorded() {
     let (mut fetcher, broker, fetches) = setup();
     let cause = |fetcher: &Fetcher| {
