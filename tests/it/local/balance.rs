@@ -215,6 +215,9 @@ fn drain_cordons_a_dead_broker_removes_its_rates_and_names_what_it_keeps() {
     run("topic replicas t -p 0 --assign 1:4 --no-wait -y");
     sandbox.cluster("balance --drain 4 --dry-run").assert_failure(1, &["cannot move lone-0"]);
     let drain = sandbox.cluster("balance --drain 4 -y").assert_failure(1, &["cannot move lone-0"]);
+    let rest = run("cluster balance -y --json");
+    assert_eq!(rest.json()["offline"], json!([{ "topic": "lone", "partition": 0 }]));
+    assert!(rest.stderr.contains("were left out: lone-0"), "{}", rest.stderr);
 
     sandbox.cluster("start 4").assert_success();
     assert!(!run("config get follower.replication.throttled.rate").stdout.contains("777000"));

@@ -15,7 +15,7 @@ pub use self::cordon::{Cordons, cordoned_brokers};
 pub use self::execute::Pace;
 pub use self::throttle::Throttles;
 use super::reassignment::{Disks, Planner, ReplicaChange, too_few_brokers};
-use crate::client::{Admin, Client, Cluster, LogDirInfo, PartitionInfo, Reassignment};
+use crate::client::{Admin, Client, Cluster, ErrorCode, LogDirInfo, PartitionInfo, Reassignment};
 use crate::records::text::list_of;
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
 use crate::types::{BrokerId, TopicPartition};
@@ -69,7 +69,10 @@ impl Balance {
         let (cluster, ongoing) = admin.after_reassignments().await?;
         let (dirs, errors) = admin.describe_log_dirs().await?;
         for (id, error) in errors.into_iter().filter(|(id, _)| !drained.contains(id)) {
-            if !error.is_unsupported() {
+            // A failed disk only takes its own replicas offline.
+            let has_other_disk = error.code() == Some(ErrorCode::KafkaStorageError)
+                && dirs.iter().any(|dir| dir.broker == id);
+            if !error.is_unsupported() && !has_other_disk {
                 let context = format!("cannot get the free space of broker {id}");
                 return Err(ToolError::from(error).context(context));
             }
@@ -202,9 +205,10 @@ fn plan_changes(
     Ok(changes)
 }
 
-/// Fails if a broker with replicas is down and not drained.
+/// Fails if a broker is down and not drained, although it has a replica of an online partition.
 fn check_brokers(cluster: &Cluster, drained: &[BrokerId]) -> Result<(), ToolError> {
-    let holders = partitions(cluster).flat_map(|(_, partition)| &partition.replicas);
+    let online = partitions(cluster).filter(|(_, partition)| !partition.is_leaderless());
+    let holders = online.flat_map(|(_, partition)| &partition.replicas);
     let down = BTreeSet::from_iter(holders.copied().filter(|id| !cluster.brokers.contains_key(id)));
     if let Some(id) = down.iter().find(|id| !drained.contains(id)) {
         let text = format!("broker {id} has replicas, but is down");
