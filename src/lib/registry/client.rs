@@ -13,7 +13,7 @@ use super::model::{
     CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, has_encryption_rule,
     integer, qualify, split_context, string,
 };
-use super::references;
+use super::{level, references};
 use crate::client::{KeyStore, Password};
 use crate::net::http_client::{
     HttpBody, HttpClient, HttpPolicy, HttpRequest, HttpResponse, Method,
@@ -295,6 +295,47 @@ impl RegistryClient {
     /// Returns why `text` is incompatible with `version`, or without one, why registering it would
     /// fail. Empty means compatible.
     pub fn check(
+        &self,
+        subject: &str,
+        version: Option<Version>,
+        text: &SchemaText,
+    ) -> Result<Vec<String>> {
+        match self.request_check(subject, version, text) {
+            // Karapace and Redpanda have only the route with a version.
+            Err(error @ RegistryError::Rejected { status: 404 | 405 | 501, .. })
+                if version.is_none() && !error.is_not_found() =>
+            {
+                self.check_each_version(subject, text)
+            }
+            reasons => reasons,
+        }
+    }
+
+    /// Returns why registering `text` would fail, from a check against each version that the level
+    /// covers. Only some registries extend one such check to all versions if the level is
+    /// transitive.
+    fn check_each_version(&self, subject: &str, text: &SchemaText) -> Result<Vec<String>> {
+        let versions = optional(self.versions(subject, false))?.unwrap_or_default();
+        if versions.is_empty() {
+            // No request validates a first version.
+            self.parse(&text.clone().relative_to(subject))?;
+            return Ok(Vec::new());
+        }
+        if self.lookup(subject, text, false)?.is_some() {
+            return Ok(Vec::new());
+        }
+        // At the level NONE, the check still validates the schema.
+        let count = level::checked_count(&self.compatibility(Some(subject))?).max(1);
+        for version in versions.into_iter().rev().take(count) {
+            let reasons = self.request_check(subject, Some(Version::Number(version)), text)?;
+            if !reasons.is_empty() {
+                return Ok(reasons);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    fn request_check(
         &self,
         subject: &str,
         version: Option<Version>,
