@@ -28,6 +28,8 @@ fn every_change_is_refused_and_every_read_works() {
     }
     sandbox.run(&format!("profile set ro -b {} --read-only", sandbox.brokers())).assert_success();
     sandbox.run("profile set ro -X client.id=still").assert_success();
+    sandbox.run(&format!("profile set rw -b {}", sandbox.brokers())).assert_success();
+    sandbox.run(&format!("profile set other -b {}", other.brokers())).assert_success();
     let state = || {
         ["export", "topic offsets t", "group export g"]
             .map(|words| sandbox.run(words).assert_success().stdout)
@@ -50,6 +52,9 @@ fn every_change_is_refused_and_every_read_works() {
         "topic config set t retention.ms=-1",
         "topic expire t",
         "topic copy t copied",
+        "topic copy t copied --to rw",
+        &format!("topic copy t copied --to {}", sandbox.brokers()),
+        "mirror other rw -t elsewhere",
         "group reset g --to earliest -y",
         "group delete g -y",
         "config set log.retention.ms=-1",
@@ -73,6 +78,8 @@ fn every_change_is_refused_and_every_read_works() {
         &format!("apply -f {yaml} --dry-run"),
         &format!("schema check s {schema}"),
         &format!("topic copy t --to {}", other.brokers()),
+        "topic copy t copied --to rw --dry-run",
+        "topic diff t --to other",
     ] {
         sandbox.run(&format!("--profile ro {words}")).assert_success();
     }

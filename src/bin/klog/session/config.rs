@@ -278,7 +278,13 @@ pub fn config_for_side(
             .any(|key| profile.properties.contains_key(*key))
     };
     let password = if profile.is_some_and(has_own) { None } else { password_from_env() };
-    configure(ctx, Sources { command, profile, password, ..Sources::default() }, chosen)
+    let sources = Sources { command, profile, password, ..Sources::default() };
+    let mut config = configure(ctx, sources, chosen)?;
+    // A side may be the cluster of --profile under another name.
+    if let Some(name) = ctx.connection.profile.as_deref() {
+        config.client.read_only |= profiles.profiles.get(name).is_some_and(|it| it.read_only);
+    }
+    Ok(config)
 }
 
 /// Returns the brokers of the local cluster with this name, if there is one.

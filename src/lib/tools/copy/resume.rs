@@ -62,6 +62,8 @@ pub struct CopyParams<'a> {
     pub edits_keys: bool,
     /// Whether an edited key may equal the key of a record that keeps its own.
     pub merges_keys: bool,
+    /// Whether the plan is only shown.
+    pub is_dry_run: bool,
     /// False if only the target topic is to be created.
     pub copies_records: bool,
     /// Whether the target may have records from elsewhere.
@@ -164,6 +166,10 @@ impl<'a> CopyPlan<'a> {
             std::ptr::eq(from.client, to.client) || is_same_cluster(&as_of, &metadata);
         if shares_cluster && params.from == params.to {
             return Err(ToolError::invalid("cannot copy a topic to itself").into());
+        }
+        // Another name for the cluster must not lift the restriction.
+        if shares_cluster && from.client.config().read_only && !params.is_dry_run {
+            return Err(ClientError::ReadOnly { api: "Produce" }.into());
         }
 
         let mut plan = CopyPlan {

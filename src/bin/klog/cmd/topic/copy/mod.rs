@@ -118,6 +118,7 @@ fn run(mut args: CopyArgs, ctx: &Context) -> anyhow::Result<()> {
         released_filter_hashes: filter.released_hashes,
         edits_keys: filter.pipeline.map.is_some() || registries.are_different(),
         merges_keys: filter.pipeline.map.as_ref().is_some_and(Map::names_key),
+        is_dry_run: args.dry_run,
         copies_records: !args.no_records,
         appends: args.append,
         follows: args.follow,
