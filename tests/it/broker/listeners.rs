@@ -382,3 +382,17 @@ fn config_syntax_errors_never_print_a_jaas_password() {
         assert!(!refused.assert_failure(2, &[name]).stderr.contains("s3cret"), "{name}");
     }
 }
+
+#[test]
+fn variable_of_a_start_script_in_a_properties_file_is_a_warning() {
+    let sandbox = Sandbox::new();
+    let file = sandbox.path("server.properties").display().to_string();
+    std::fs::write(&file, "JMX_PORT=9999\n").unwrap();
+    let node = Node::start_with(&["-c", &file]);
+    let warning = "no effect in klog: JMX_PORT";
+    until("the warning", TEST_TIMEOUT, || node.stderr().contains(warning).then_some(()));
+
+    std::fs::write(&file, "SSL_CLIENT_AUTH=required\n").unwrap();
+    let refused = sandbox.klog(&["serve", "--listen", "127.0.0.1:0", "--data", &file, "-c", &file]);
+    refused.assert_failure(2, &["did you mean ssl.client.auth"]);
+}

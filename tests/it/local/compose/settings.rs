@@ -251,6 +251,32 @@ fn with_listener_for_containers() -> Project {
 }
 
 #[test]
+fn config_of_a_listener_that_does_not_exist_or_is_not_served_is_a_warning() {
+    let dry_run = |listeners: &str, variable: &str| {
+        Project::new(&format!(
+            "{BROKER}    environment:
+      KAFKA_LISTENERS: EXTERNAL://:9092{listeners}
+      KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: EXTERNAL:PLAINTEXT,INTERNAL:PLAINTEXT
+      KAFKA_LISTENER_NAME_{variable}: PLAIN"
+        ))
+        .klog(DRY_RUN)
+    };
+    for listeners in ["", ",INTERNAL://:29092"] {
+        for variable in ["INTERNAL_SASL_ENABLED_MECHANISMS", "INTERNAL_SECURITY_PROTOCOL"] {
+            let output = dry_run(listeners, variable).assert_success();
+            assert_contains(&output.stderr, &["listener.name.internal."]);
+        }
+    }
+    for (variable, expected) in [
+        ("EXTERNAL_SASL_ENABLED_MECHANISMS", "applies to no listener"),
+        ("EXTRNAL_SASL_ENABLED_MECHANISMS", "matches no listener"),
+        ("EXTERNAL_SASL_ENABLD_MECHANISMS", "could weaken security"),
+    ] {
+        dry_run("", variable).assert_failure(2, &[expected]);
+    }
+}
+
+#[test]
 fn published_listener_that_is_not_served_is_named() {
     let project = with_listener_for_containers();
     let output = project.klog(DRY_RUN).assert_success();

@@ -72,6 +72,7 @@ pub fn load(
     if let Some(environment) = container {
         ignored.names.extend(security::apply(environment, &mut config)?);
         ignored.take_redundant_jaas(&mut config);
+        ignored.take_stray_overrides(&mut config, &[])?;
     }
     config.check_listeners().map_err(|error| Failure::usage(error.to_string()))?;
 

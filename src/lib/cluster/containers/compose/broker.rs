@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::listeners::{Listener, client_listeners};
+use super::listeners::{Listener, client_listeners, never_served};
 use super::role::arguments_of;
 use super::script::{Script, UNKNOWN};
 use super::service::Service;
@@ -59,7 +59,9 @@ impl Broker {
         let listeners = client_listeners(service, settings)
             .map_err(|reason| service.blame(ContainerError::new(reason)))?;
         let names: Vec<&str> = listeners.iter().map(|listener| listener.name.as_str()).collect();
-        let (settings, ignored) = container.finish(&names).map_err(|error| service.blame(error))?;
+        let (settings, ignored) = container
+            .finish(&names, &never_served(&listeners))
+            .map_err(|error| service.blame(error))?;
         check_authorizer(service, &settings)?;
 
         add_scram_users(&settings, setup);

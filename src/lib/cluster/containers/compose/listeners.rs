@@ -117,6 +117,14 @@ pub fn used_by_host(listeners: &[Listener]) -> Vec<&Listener> {
     used
 }
 
+/// Returns the names of the listeners that not even `--expose` serves.
+pub fn never_served(listeners: &[Listener]) -> Vec<&str> {
+    // If none is published, any of them may get a free port.
+    let has_published = listeners.iter().any(|listener| listener.port.is_some());
+    let unserved = listeners.iter().filter(|listener| has_published && listener.port.is_none());
+    unserved.map(|listener| listener.name.as_str()).collect()
+}
+
 /// Returns the bound and the advertised endpoints. Each list defaults to the other one, or to the
 /// configs that preceded `listeners`.
 fn endpoints(settings: &Settings) -> Result<(Vec<Endpoint>, Vec<Endpoint>), String> {

@@ -81,8 +81,12 @@ impl Container {
 
     /// Applies the image's users and certificates to the named client listeners, and checks their
     /// security configs. Returns the configs that take effect, and the names of the others. Paths
-    /// are still the container's.
-    pub fn finish(self, listeners: &[&str]) -> Result<(Settings, Vec<String>), ContainerError> {
+    /// are still the container's. No node will listen on those that are also `unserved`.
+    pub fn finish(
+        self,
+        listeners: &[&str],
+        unserved: &[&str],
+    ) -> Result<(Settings, Vec<String>), ContainerError> {
         let Container { settings, environment, mut ignored } = self;
         let listener = |name: &&str| ListenerConfig {
             name: (*name).to_owned(),
@@ -98,6 +102,7 @@ impl Container {
 
         ignored.names.extend(security::apply(&environment, &mut config)?);
         ignored.take_redundant_jaas(&mut config);
+        ignored.take_stray_overrides(&mut config, unserved)?;
         config.check_listeners().map_err(|error| ContainerError::new(error.to_string()))?;
         ignored.check_client_properties(&config)?;
 

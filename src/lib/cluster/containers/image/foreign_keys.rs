@@ -59,6 +59,14 @@ pub fn check(key: &str) -> Result<(), String> {
     }
 }
 
+/// Like [`check`], for an environment variable in a properties file, where it has no effect.
+pub fn check_variable(name: &str) -> Result<(), String> {
+    let rest = name.strip_prefix("KAFKA_CFG_").or(name.strip_prefix("KAFKA_")).unwrap_or(name);
+    let key = rest.to_ascii_lowercase().replace('_', ".");
+    let is_meant = start_key(&key).is_some() || CLIENT_PROPERTIES.contains(&key.as_str());
+    if is_meant { Err(format!("unknown config (did you mean {key}?)")) } else { check(&key) }
+}
+
 fn is_about_security(key: &str) -> bool {
     key.split(['.', '_', '-'])
         .any(|word| SECURITY_STEMS.split(' ').any(|stem| word.starts_with(stem)))
@@ -116,6 +124,16 @@ mod tests {
             "listener.name.a.max.connections",
         ] {
             assert!(check(key).is_err(), "{key}");
+        }
+    }
+
+    #[test]
+    fn variable_in_a_file_is_ignored_unless_it_stands_for_a_config() {
+        for name in ["JMX_PORT", "KAFKA_HEAP_OPTS", "KAFKA_JMX_HOSTNAME"] {
+            assert_eq!(check_variable(name), Ok(()), "{name}");
+        }
+        for name in ["KAFKA_LISTENERS", "LOG_DIRS", "SSL_CLIENT_AUHT", "SECURITY_PROTOCOL"] {
+            assert!(check_variable(name).is_err(), "{name}");
         }
     }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::foreign_keys;
+use super::stray_overrides::{OVERRIDE_PREFIX, is_stray};
 use crate::broker::ServerConfig;
 use crate::broker::config::protocol_map::protocol_of;
 use crate::cluster::containers::ContainerError;
@@ -52,6 +54,31 @@ impl Ignored {
         if config.settings.remove(JAAS).is_some() {
             self.names.insert(JAAS.to_owned());
         }
+    }
+
+    /// Takes the leftovers among the `listener.name.NAME.*` configs of a container. Fails for an
+    /// unknown one that a listener may need. No node will listen on the `unserved` listeners.
+    pub fn take_stray_overrides(
+        &mut self,
+        config: &mut ServerConfig,
+        unserved: &[&str],
+    ) -> Result<(), ContainerError> {
+        for (key, value) in &self.foreign {
+            if key.starts_with(OVERRIDE_PREFIX)
+                && !is_stray(config, unserved, key, value)
+                && let Err(reason) = foreign_keys::check(&key.to_ascii_lowercase())
+            {
+                return Err(ContainerError::new(format!("{}: {reason}", visible(key))));
+            }
+        }
+        let strays =
+            config.settings.iter().filter(|(key, value)| is_stray(config, unserved, key, value));
+        let strays = Vec::from_iter(strays.map(|(key, _)| key.clone()));
+        for key in strays {
+            config.settings.remove(&key);
+            self.names.insert(key);
+        }
+        Ok(())
     }
 
     /// Fails if the final configuration lacks the security or replication that an ignored key

@@ -13,3 +13,4 @@ mod jaas_file;
 pub mod mounts;
 pub mod security;
 pub mod server_properties;
+mod stray_overrides;

@@ -3,6 +3,7 @@
 
 use super::environment::Variable;
 use super::foreign_keys;
+use super::stray_overrides::OVERRIDE_PREFIX;
 use crate::cluster::containers::ContainerError;
 use crate::config::properties::Property;
 use crate::config::properties::providers::{PROVIDERS, Providers};
@@ -23,6 +24,7 @@ pub fn apply_file(
 }
 
 /// Treats variables like the lines of a properties file, which is what the images turn them into.
+/// The caller must call `Ignored::take_stray_overrides` once it knows the listeners.
 pub fn apply_variables(
     variables: Vec<Variable>,
     foreign: &mut config::Settings,
@@ -63,14 +65,20 @@ fn apply_properties(
             Err(format!("the value contains {JAAS}: check for a trailing backslash"))
         } else if is_flag || start_key(key).is_some() {
             apply_known(&entry, &providers, apply)
-        } else if is_key {
-            let checked = foreign_keys::check(&key.to_ascii_lowercase());
+        } else {
+            let checked = if variable.is_some() && key.starts_with(OVERRIDE_PREFIX) {
+                Ok(())
+            } else if is_key {
+                foreign_keys::check(&key.to_ascii_lowercase())
+            } else if is_shell_variable(&entry) {
+                foreign_keys::check_variable(key)
+            } else {
+                Err("unknown or invalid config".to_owned())
+            };
             if checked.is_ok() {
                 foreign.insert(entry.key.clone(), entry.value.clone());
             }
             checked
-        } else {
-            Err("unknown or invalid config".to_owned())
         };
         if let Err(reason) = result {
             errors.push(format!(
@@ -80,6 +88,16 @@ fn apply_properties(
         }
     }
     if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
+}
+
+/// Returns whether a line such as `JMX_PORT=9999` is meant for Kafka's start scripts. Any other
+/// line without a key may be a part of a password, so no warning can name it.
+fn is_shell_variable(entry: &Property) -> bool {
+    let is_word = |word: &str| {
+        word.starts_with(|first: char| first.is_ascii_uppercase())
+            && word.bytes().all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit())
+    };
+    !entry.value.is_empty() && entry.key.contains('_') && entry.key.split('_').all(is_word)
 }
 
 fn apply_known(entry: &Property, providers: &Providers, apply: Apply<'_>) -> Result<(), String> {
