@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use klog::client::{Isolation, Property};
-use klog::internal::config::in_config_unit;
 pub use klog::internal::config::items;
+use klog::internal::config::{in_config_unit, without_separators};
 use klog::internal::records::time::parse_duration;
 use klog::internal::types::limits;
 use klog::types::BrokerId;
@@ -201,7 +201,7 @@ pub fn unique(names: &[String]) -> Vec<&str> {
 
 /// Parses an integer type such as `NonZeroU8`. Fields of primitive integer types need no parser.
 pub fn integer<T: FromStr>(text: &str) -> Result<T, InvalidValue> {
-    text.parse().map_err(|_| InvalidValue::not_an_integer())
+    without_separators(text).parse().map_err(|_| InvalidValue::not_an_integer())
 }
 
 pub fn duration(text: &str) -> Result<Duration, InvalidValue> {
@@ -212,7 +212,7 @@ pub fn duration(text: &str) -> Result<Duration, InvalidValue> {
 
 /// Parses a duration in which a bare number is milliseconds.
 pub fn duration_or_ms(text: &str) -> Option<Duration> {
-    text.parse().ok().map(Duration::from_millis).or_else(|| parse_duration(text))
+    integer(text).ok().map(Duration::from_millis).or_else(|| parse_duration(text))
 }
 
 /// Converts the duration in `KEY=VALUE`, if it has one. The caller validates the text, because an

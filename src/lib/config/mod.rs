@@ -27,7 +27,7 @@ pub use keys::KEYS;
 pub use keys::{Key, Scope, key, keys};
 pub use layers::{ConfigLayer, Entry, Layers, OF_ALL_NODES};
 pub use topic::{Compression, TimestampType, TopicConfig};
-pub use units::{in_config_unit, parse_size};
+pub use units::{in_config_unit, parse_size, without_separators};
 pub use value::{Kind, Rule, Value};
 
 /// Config values as strings, by key name. Each should have passed [`Key::check`].

@@ -140,6 +140,7 @@ pub mod config {
     pub use crate::config::{
         BrokerConfig, ConfigError, Key, Kind, Layers, Rule, Scope, Settings, TopicConfig, check,
         in_config_unit, is_text, items, items_of, key, keys, parse_size, set, start_key,
+        without_separators,
     };
 
     #[cfg(feature = "console")]

@@ -40,6 +40,14 @@ pub fn principal_of(user: &str) -> String {
     if user.starts_with(USER_PREFIX) { user.to_owned() } else { format!("{USER_PREFIX}{user}") }
 }
 
+/// Parses an operation in the spelling of any tool: `describe-configs`, `DescribeConfigs` or
+/// `DESCRIBE_CONFIGS`.
+pub fn operation_named(name: &str) -> Option<AclOperation> {
+    let letters = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
+    let wanted = letters(name);
+    AclOperation::ALL.iter().copied().find(|operation| letters(operation.name()) == wanted)
+}
+
 pub fn applies_to(operation: AclOperation, kind: ResourceKind) -> bool {
     operation == AclOperation::All || kind.operations().contains(&operation)
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::de::{DeserializeSeed as _, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::acl_names::{ANY, combinations, principal_of};
+use super::acl_names::{ANY, combinations, operation_named, principal_of};
 use crate::client::{
     self, Acl, AclOperation, CLUSTER_NAME, Password, PatternType, Permission, QuotaOwner,
     ResourceKind,
@@ -204,9 +204,8 @@ impl AclEntry {
 
     /// Fails with the first name that is not an operation.
     pub(crate) fn operations(&self) -> Result<Vec<AclOperation>, &str> {
-        let parse =
-            |name: &str| AclOperation::of_name(&name.to_ascii_lowercase().replace('_', "-"));
-        self.allow.iter().chain(&self.deny).map(|name| parse(name).ok_or(name.as_str())).collect()
+        let names = self.allow.iter().chain(&self.deny);
+        names.map(|name| operation_named(name).ok_or(name.as_str())).collect()
     }
 
     pub(crate) fn host(&self) -> &str {
@@ -244,7 +243,7 @@ impl Binding {
             rule: client::AclEntry {
                 principal: self.principal.clone(),
                 host: self.host.clone(),
-                operation: known("operation", &self.operation, AclOperation::of_name)?,
+                operation: known("operation", &self.operation, operation_named)?,
                 permission: known("permission", &self.permission, Permission::of_name)?,
             },
         })
@@ -297,8 +296,8 @@ impl QuotaEntry {
 impl<'de> Deserialize<'de> for Limit {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Limit, D::Error> {
         let parse = |text: &str| {
-            let number =
-                crate::config::parse_size(text).map(|bytes| bytes as f64).or(text.parse().ok());
+            let size = crate::config::parse_size(text).map(|bytes| bytes as f64);
+            let number = size.or(crate::config::without_separators(text).parse().ok());
             let number = number.filter(|number| number.is_finite()).map(Limit);
             number.ok_or_else(|| {
                 format!("invalid quota '{text}': expected a number, or a size such as 1MiB")

@@ -166,7 +166,7 @@ pub struct Acl {
 pub struct AclEntry {
     /// The principal, such as `User:alice`, or `User:*` for all users.
     pub principal: String,
-    /// The client's IP address, or `*`.
+    /// The client's IP address, a subnet such as `10.0.0.0/8`, or `*`.
     pub host: String,
     /// The operation.
     pub operation: AclOperation,

@@ -14,8 +14,8 @@ use super::acl::{
     ANY, Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission,
     ResourceKind, USER_PREFIX,
 };
-use crate::types::host_identity;
 use crate::types::persistent::update_or_remove;
+use crate::types::{Subnet, host_addresses};
 
 /// The ACLs of a cluster, indexed by resource. Clones share the ACLs that they have in common.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -206,7 +206,7 @@ impl AclEntry {
     fn applies_to(&self, requester: Requester<'_>) -> bool {
         let user = self.principal.strip_prefix(USER_PREFIX);
         let is_from = |host: &str| {
-            host == ANY || host == requester.host || is_same_host(host, requester.host)
+            host == ANY || host == requester.host || is_in_subnet(requester.host, host)
         };
         user.is_some_and(|user| user == requester.user || user == ANY) && is_from(&self.host)
     }
@@ -216,10 +216,12 @@ impl AclEntry {
     }
 }
 
-/// Returns whether two IP addresses, which may be written differently, belong to one host.
-fn is_same_host(one: &str, other: &str) -> bool {
-    let read = |text: &str| text.parse::<IpAddr>().ok().map(host_identity);
-    read(one).is_some_and(|one| Some(one) == read(other))
+/// Returns whether a client is in `subnet` (KIP-1276), which may be a single address.
+fn is_in_subnet(client: &str, subnet: &str) -> bool {
+    let (Ok(client), Some(subnet)) = (client.parse::<IpAddr>(), Subnet::parse(subnet)) else {
+        return false;
+    };
+    host_addresses(client).any(|address| subnet.contains(address.into()))
 }
 
 /// Whether an ACL that allows `given` implicitly allows `requested`.
@@ -405,6 +407,12 @@ mod tests {
         check(&["allow * 10.0.0.1 all topic t"], "alter", "topic", "t", true);
         check(&["allow * ::ffff:10.0.0.1 all topic t"], "alter", "topic", "t", true);
         check(&["allow * 10.0.0.2 all topic t"], "alter", "topic", "t", false);
+        check(&["allow * 10.0.0.0/8 all topic t"], "alter", "topic", "t", true);
+        check(&["allow * 10.0.1.0/24 all topic t"], "alter", "topic", "t", false);
+        for (subnet, expected) in [("10.0.0.0/31", false), ("10.0.0.2/31", true)] {
+            let deny = format!("deny * {subnet} all topic t");
+            check(&["allow * 10.0.0.1 all topic t", &deny], "alter", "topic", "t", expected);
+        }
         // A deny overrides an allow on any pattern, but does not extend to implied operations.
         check(
             &["allow alice * read topic t", "deny * * read topic t…"],
@@ -445,6 +453,7 @@ mod tests {
             ));
             assert!(!reads(&[&format!("allow * {named} read topic t")], "127.0.0.2"));
         }
+        assert!(!reads(&["allow * * read topic t", "deny * 127.0.0.0/8 read topic t"], "::1"));
     }
 
     #[test]

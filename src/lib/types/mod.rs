@@ -16,6 +16,7 @@ mod offsets;
 mod placement;
 mod replication;
 pub(crate) mod sanitize;
+mod subnet;
 pub(crate) mod time;
 mod voting;
 
@@ -36,6 +37,7 @@ pub(crate) use offsets::{RecordCount, Sequence};
 pub(crate) use placement::{Host, Placement};
 pub(crate) use replication::{DEFAULT_REPLICATION_FACTOR, default_min_isr};
 pub(crate) use sanitize::{shown_key, visible};
+pub(crate) use subnet::Subnet;
 pub use time::WallMs;
 pub(crate) use time::{Clock, SystemClock, Tick};
 pub(crate) use voting::Voting;

@@ -98,6 +98,14 @@ fn sizes_are_converted_to_bytes() {
     ok_words(&node, "topic create b -c retention.bytes=1.5MB", "");
     let bytes = ["a", "b"].map(|topic| topic_config(&node, topic, "retention.bytes"));
     assert_eq!(bytes, ["10737418240", "1500000"]);
+
+    let file = "topics: {c: {configs: {retention.bytes: 1Gi, retention.ms: 604_800_001}}}";
+    ok_words(&node, "topic apply -f -", file);
+    ok_words(&node, "topic create d -c retention.bytes=1Gi -c retention.ms=604_800_001", "");
+    for topic in ["c", "d"] {
+        let values = ["retention.bytes", "retention.ms"].map(|key| topic_config(&node, topic, key));
+        assert_eq!(values, ["1073741824", "604800001"]);
+    }
 }
 
 #[test]

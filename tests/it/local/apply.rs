@@ -257,6 +257,10 @@ fn plan_that_locks_out_its_user_is_refused() {
         ("acls: []".to_owned(), "acl ops delete"),
         (format!("{acl}- {{user: '*', deny: alter, cluster: true}}"), "acl * add"),
         (format!("{acl}- {{user: ops, deny: all, cluster: true, from: 127.0.0.1}}"), "acl ops add"),
+        (
+            format!("{acl}- {{user: ops, deny: all, cluster: true, from: 127.0.0.0/8}}"),
+            "acl ops add",
+        ),
         (format!("users: []\n{acl}"), "user ops delete"),
         (user.replace("pw", "new"), "user ops password"),
     ] {
@@ -322,6 +326,15 @@ fn deleted_user_leaves_no_rights_to_the_next_of_that_name() {
     assert_eq!(users_in_acls("user delete a -y --mechanism SCRAM-SHA-256"), "* a ab b");
     assert_eq!(users_in_acls("user delete a -y"), "* ab b");
     assert_eq!(users_in_acls("user delete b -y --keep-acls"), "* ab b");
+
+    // Without their deny ACLs, a token or a certificate for these names would have the rights of *.
+    let yaml = "users: [{name: c, password: pw}, {name: d, password: pw}]\n\
+        acls: [{user: [c, d], deny: read, topic: t}, {user: [c, d], allow: write, topic: t}]";
+    apply(&sandbox, yaml, "-y").assert_success();
+    assert_eq!(users_in_acls("user delete c -y"), "* ab b c d d");
+    apply(&sandbox, "users: []", "--prune d -y").assert_success();
+    assert_eq!(users_in_acls("user list"), "* ab b c d");
+    assert_eq!(sandbox.run("acl list").stdout.matches("deny").count(), 2);
 }
 
 #[test]

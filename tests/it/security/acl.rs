@@ -4,16 +4,19 @@
 use std::process::Output;
 
 use klog::internal::protocol::api::k10_find_coordinator::FindCoordinatorRequest;
+use klog::internal::protocol::api::k18_api_versions::ApiVersionsRequest;
 use klog::internal::protocol::api::k19_create_topics::{CreateTopicsRequest, RequestTopic};
 use klog::internal::protocol::api::k20_delete_topics::DeleteTopicsRequest;
 use klog::internal::protocol::api::k30_create_acls::{CreateAclsRequest, RequestCreation};
+use klog::internal::protocol::api::k31_delete_acls::DeleteAclsRequest;
 use klog::internal::protocol::api::k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use klog::internal::protocol::error::ErrorCode;
 use tempfile::TempDir;
 
 use crate::support::blocking_producer::BlockingProducer;
-use crate::support::cli::{klog, ok};
+use crate::support::cli::{klog, ok, ok_words, run_words};
 use crate::support::in_process::InProcessCluster;
+use crate::support::proxy::ProxiedNode;
 use crate::support::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT, until};
 
@@ -566,4 +569,79 @@ fn acls_from_other_clients_can_be_listed_and_removed() {
             && stderr.contains("no matching ACL for topic 'secret*'"),
         "{stderr}"
     );
+}
+
+#[test]
+fn subnets_are_enforced() {
+    let secured = with_bob();
+    let admin = |line: &str| secured.ok("admin", &words(line), "");
+    let read = words("consume t -c 1");
+    admin("acl add Read DescribeConfigs --user bob --topic t --from 127.0.0.0/8");
+    admin("acl add read --user bob --topic t --deny --from 192.0.2.0/24");
+    secured.ok("bob", &read, "");
+    assert!(admin("acl list").contains("describe-configs"));
+
+    let file = "acls: [{user: bob, deny: [READ, AlterConfigs], topic: t, from: 127.0.0.0/30}]";
+    secured.ok("admin", &words("apply -f - -y"), file);
+    assert!(admin("export").contains("from: 127.0.0.0/30"));
+    let secured = secured.restart();
+    secured.check_rejected("bob", &read, 1, "authoriz");
+    let invalid = words("acl add read --user bob --topic t --from 127.0.0.0/33");
+    secured.check_rejected("admin", &invalid, 2, "invalid host");
+}
+
+/// Such brokers store the ACL, and compare its host with the client's address as a string.
+#[test]
+fn subnet_is_refused_if_the_brokers_would_ignore_it() {
+    let proxy = proxied();
+    let invalid = RequestCreation {
+        resource_type: 2,
+        resource_name: "t".into(),
+        principal: "User:a".into(),
+        host: "10.0.0.0/33".into(),
+        operation: 3,
+        permission_type: 2,
+        ..<_>::default()
+    };
+    let mut connection = RawConnection::connect(proxy.node.address()).unwrap();
+    let response = connection.call(3, &CreateAclsRequest { creations: vec![invalid] });
+    assert_eq!(response.results[0].error_code, ErrorCode::InvalidRequest.code());
+
+    // Version 0 of the response has no feature levels.
+    let versions = connection.call(0, &ApiVersionsRequest::default());
+    proxy.mock::<ApiVersionsRequest>(versions);
+    let add = "acl add read --user a --topic t --deny --from 10.0.0.0";
+    run_words(&proxy.node, &format!("{add}/8"), "").assert_failure(2, &["would not enforce"]);
+    let file = "acls: [{user: a, deny: read, topic: t, from: 10.0.0.0/8}]";
+    let applied = run_words(&proxy.node, "apply -f - -y", file);
+    assert!(applied.stderr.contains("would not enforce"), "{applied:?}");
+    assert_eq!(ok_words(&proxy.node, "acl list --no-headers", ""), "");
+    ok_words(&proxy.node, add, "");
+}
+
+fn proxied() -> ProxiedNode {
+    ProxiedNode::with_arguments(&["--set", AUTHORIZER, "--set", "super.users=User:ANONYMOUS"])
+}
+
+/// Kafka's controller scans all ACLs for each filter, and misses heartbeats meanwhile.
+#[test]
+fn acls_are_deleted_in_small_requests_and_in_a_safe_order() {
+    let proxy = proxied();
+    let requests = proxy.record(|request: DeleteAclsRequest| request.filters);
+    let topics = Vec::from_iter((0..30).map(|number| format!("t{number}"))).join(", ");
+    let file = format!(
+        "acls: [{{user: a, deny: read, topic: [{topics}]}}, \
+         {{user: b, allow: read, topic: [{topics}]}}, \
+         {{user: a, allow: alter, cluster: true}}, {{user: b, allow: all, cluster: true}}]"
+    );
+    for (command, input) in [("acl remove --all -y", ""), ("apply -f - --prune -y", "acls: []")] {
+        ok_words(&proxy.node, "apply -f - -y", &file);
+        ok_words(&proxy.node, command, input);
+        let requests = Vec::from_iter(requests.try_iter());
+        assert_eq!(Vec::from_iter(requests.iter().map(Vec::len)), [25, 25, 10, 2], "{command}");
+        let permissions = requests[..3].iter().flatten().map(|filter| filter.permission_type);
+        assert!(permissions.eq([3; 30].into_iter().chain([2; 30])), "allow ACLs go first");
+        assert!(requests[3].iter().all(|filter| filter.resource_type_filter == 4));
+        assert_eq!(ok_words(&proxy.node, "acl list --no-headers", ""), "");
+    }
 }

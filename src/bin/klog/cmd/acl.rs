@@ -1,13 +1,16 @@
 //! `klog acl`: lists, adds and removes ACLs. A trailing `*` in a name makes it a prefix, and `*`
 //! alone is the wildcard.
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use std::ffi::OsStr;
+
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use klog::client::{
     Acl, AclEntry, AclFilter, AclOperation, PatternFilter, Permission, ResourceKind,
 };
 use klog::internal::client::CLUSTER_NAME;
 use klog::internal::tools::admin::acls::{
-    ANY, ESCAPED_STAR, applies_to_user, combine, display_name, is_for, principal_of, user_of,
+    ANY, ESCAPED_STAR, applies_to_user, check_subnets, combine, display_name, is_for,
+    operation_named, principal_of, user_of,
 };
 use serde::Serialize;
 
@@ -44,7 +47,7 @@ struct AddArgs {
     operation: Vec<AclOperation>,
     #[command(flatten)]
     filter: FilterArgs,
-    /// Client IP address [default: any]
+    /// Client IP address, or a subnet such as 10.0.0.0/8 [default: any]
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
     /// Deny the operations instead of allowing them
@@ -62,7 +65,7 @@ struct RemoveArgs {
     operation: Vec<AclOperation>,
     #[command(flatten)]
     filter: FilterArgs,
-    /// Client IP address [default: any]
+    /// Client IP address, or a subnet such as 10.0.0.0/8 [default: any]
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
     /// Remove only allow ACLs
@@ -256,6 +259,7 @@ fn add(args: AddArgs, ctx: &Context) -> anyhow::Result<()> {
         combine(&users, &resources, operations, args.from.as_deref().unwrap_or(ANY), permission)?;
     let mut report = Report::new(out, "acls");
     let session = Session::open(ctx)?;
+    session.block_on(check_subnets(&session.client.admin(), &acls))?;
     if args.dry_run {
         // CreateAcls has no validate-only mode. DescribeAcls at least fails if there is no
         // authorizer, or the user cannot describe ACLs.
@@ -382,6 +386,29 @@ fn has_resource(acl: &Acl, (kind, name): &(ResourceKind, &str)) -> bool {
 fn operation_parser() -> impl TypedValueParser<Value = AclOperation> {
     let names = "all read write create delete alter describe cluster-action describe-configs \
          alter-configs idempotent-write two-phase-commit";
-    PossibleValuesParser::new(names.split(' '))
+    OperationNames(PossibleValuesParser::new(names.split(' ')))
         .try_map(|name| AclOperation::of_name(&name).ok_or("unknown operation"))
+}
+
+/// Lists klog's names of the operations, and accepts the spellings of other tools too.
+#[derive(Clone)]
+struct OperationNames(PossibleValuesParser);
+
+impl TypedValueParser for OperationNames {
+    type Value = String;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        arg: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<String, clap::Error> {
+        let operation = value.to_str().and_then(operation_named);
+        let name = operation.map_or(value, |operation| OsStr::new(operation.name()));
+        self.0.parse_ref(command, arg, name)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        self.0.possible_values()
+    }
 }

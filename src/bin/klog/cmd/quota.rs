@@ -1,6 +1,7 @@
 //! `klog quota`: manages client quotas by user, client id and IP address.
 
 use klog::client::QuotaOwner;
+use klog::internal::config::without_separators;
 use klog::internal::tools::admin::quotas::{check_names, describe_entity};
 use serde::Serialize;
 
@@ -162,7 +163,7 @@ fn parse_limit(text: &str) -> Result<(String, f64), Failure> {
     let (key, value) = args::key_value(text)?;
     Ok((
         key,
-        value.parse().map_err(|_| {
+        without_separators(&value).parse().map_err(|_| {
             Failure::usage(format!("invalid quota '{text}': '{value}' is not a number"))
         })?,
     ))

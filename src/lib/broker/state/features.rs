@@ -17,8 +17,9 @@ pub struct Feature {
 pub const FEATURES: &[Feature] = &[
     // The consumer group protocol (KIP-848).
     Feature { name: "group.version", min: 0, max: 1, level: 1 },
-    // Only informational: tools derive a cluster's version from it, and 30 is Kafka 4.3.
-    Feature { name: "metadata.version", min: 7, max: 30, level: 30 },
+    // Tools derive a cluster's version from it. 32 is Kafka 4.4-IV1, the first level at which
+    // brokers enforce subnets in ACLs (KIP-1276).
+    Feature { name: "metadata.version", min: 7, max: 32, level: 32 },
     // Share groups (KIP-932). Level 2 adds dead-letter topics (KIP-1191).
     Feature { name: "share.version", min: 0, max: 2, level: 2 },
     // At level 2, each transaction bumps the producer epoch, and the broker adds partitions

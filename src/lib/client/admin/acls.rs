@@ -1,6 +1,6 @@
 //! Admin calls for ACLs.
 
-use super::batch::{Change, Results};
+use super::batch::{Change, Results, WEIGHT_MAX};
 use super::{Admin, ClientError, ItemResults, not_controller_in};
 use crate::client::Recipient;
 use crate::protocol::api::k29_describe_acls::{DescribeAclsRequest, ResponseResource};
@@ -16,6 +16,9 @@ use crate::security::{
 
 /// The filter value that matches any resource type, operation or permission.
 const ANY: i8 = 1;
+/// The number of filters in a DeleteAcls request. Kafka's controller compares each filter with all
+/// ACLs, and handles no heartbeat meanwhile, so a large request gets brokers fenced.
+const FILTERS_MAX: usize = 25;
 
 struct Creation(Acl);
 
@@ -53,12 +56,39 @@ impl Admin {
         Ok(acls.iter().cloned().zip(outcomes.into_iter().map(|it| it.result)).collect())
     }
 
-    /// Deletes the ACLs that match these exactly.
+    /// Deletes the ACLs that match these exactly, in small requests.
+    ///
+    /// A resource loses its allow ACLs before its deny ACLs, so no state in between allows more.
+    /// The ACLs that the caller may need for these requests are deleted last, and together.
     pub async fn delete_acls(&self, acls: &[Acl]) -> Result<ItemResults<Acl, ()>, ClientError> {
-        let deletions: Vec<Deletion> = acls.iter().cloned().map(Deletion).collect();
-        let outcomes = self.send_changes(&deletions, false).await?;
-        Ok(acls.iter().cloned().zip(outcomes.into_iter().map(|it| it.result)).collect())
+        let mut order = Vec::from_iter(0..acls.len());
+        order.sort_by_key(|index| {
+            let acl = &acls[*index];
+            (is_deleted_last(acl), acl.rule.permission == Permission::Deny)
+        });
+        let deletions = Vec::from_iter(order.iter().map(|index| Deletion(acls[*index].clone())));
+        let (first, last) =
+            deletions.split_at(deletions.partition_point(|it| !is_deleted_last(&it.0)));
+
+        let mut results: Results<()> = Vec::with_capacity(acls.len());
+        for part in [first, last] {
+            match self.send_changes(part, false).await {
+                Ok(outcomes) => results.extend(outcomes.into_iter().map(|it| it.result)),
+                Err(error) if results.is_empty() => return Err(error),
+                Err(error) => results.extend(part.iter().map(|_| Err(error.duplicate()))),
+            }
+        }
+        let mut results = Vec::from_iter(order.into_iter().zip(results));
+        results.sort_by_key(|(index, _)| *index);
+        Ok(acls.iter().cloned().zip(results.into_iter().map(|(_, result)| result)).collect())
     }
+}
+
+/// Returns whether `acl` can give the right to delete ACLs, or can restrict one that does.
+fn is_deleted_last(acl: &Acl) -> bool {
+    acl.kind == ResourceKind::Cluster
+        && (acl.rule.permission == Permission::Deny
+            || matches!(acl.rule.operation, AclOperation::All | AclOperation::Alter))
 }
 
 impl Change for Creation {
@@ -95,6 +125,10 @@ impl Change for Creation {
 impl Change for Deletion {
     type Request = DeleteAclsRequest;
     type Output = ();
+
+    fn weight(&self) -> usize {
+        if is_deleted_last(&self.0) { 1 } else { WEIGHT_MAX / FILTERS_MAX }
+    }
 
     fn subject(&self) -> String {
         "ACL".to_owned()

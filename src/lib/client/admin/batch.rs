@@ -16,7 +16,7 @@ use crate::protocol::error::ErrorCode;
 
 /// The total [`Change::weight`] of a request. Kafka rejects one that needs more than 10,000
 /// metadata records, and its controller does nothing else while it handles one.
-const WEIGHT_MAX: usize = 2_000;
+pub(super) const WEIGHT_MAX: usize = 2_000;
 
 /// One item of a request to the controller.
 pub(super) trait Change: Sync + Sized {
@@ -26,7 +26,7 @@ pub(super) trait Change: Sync + Sized {
     /// [`ConnectionClass::Mutation`] if the change counts towards `controller_mutation_rate`.
     const CLASS: ConnectionClass = ConnectionClass::General;
 
-    /// Estimates the number of metadata records that the change needs.
+    /// Estimates the controller's work for the change, in metadata records.
     fn weight(&self) -> usize {
         1
     }

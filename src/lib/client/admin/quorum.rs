@@ -171,6 +171,17 @@ impl Admin {
         call.class(ConnectionClass::Probe).send().await.map(drop)
     }
 
+    /// Returns the finalized level of a feature, or 0 if it is disabled or unknown.
+    #[cfg(feature = "console")]
+    pub(crate) async fn feature_level(&self, name: &str) -> Result<i16, ClientError> {
+        let request = api_versions_request();
+        let attempt = async || self.client.request(Recipient::Any, &request).send().await;
+        let response = self.client.retry("ApiVersions", attempt).await?;
+        ClientError::check(|| "ApiVersions".to_owned(), response.error_code, None)?;
+        let feature = response.finalized_features.iter().find(|feature| feature.name == name);
+        Ok(feature.map_or(0, |feature| feature.max_version_level))
+    }
+
     /// Returns the features that a broker supports, and their finalized levels in the cluster.
     pub async fn features(&self, broker: BrokerId) -> Result<Vec<Feature>, ClientError> {
         let response =

@@ -125,7 +125,9 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
         return confirm_deny(&added);
     }
 
-    let results = request.console.dedicated_client().await?.admin().create_acls(&added).await?;
+    let admin = request.console.dedicated_client().await?.admin();
+    Box::pin(acls::check_subnets(&admin, &added)).await?;
+    let results = admin.create_acls(&added).await?;
     PageError::check_items(&results, "ACLs were not added")?;
     render::done(format!("Added {}", count_of(added.len() as u64, "ACL")), "/acls".to_owned())
 }

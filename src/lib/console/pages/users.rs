@@ -136,7 +136,7 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
         };
         return render::confirm(
             format!(
-                "Delete user '{shown}'{with_acls}? Its clients cannot connect again. Its quotas are kept."
+                "Delete user '{shown}'{with_acls}? Its clients cannot connect again. Its deny ACLs and quotas are kept."
             ),
             "on",
         );

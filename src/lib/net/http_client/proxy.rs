@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use ureq::http::Uri;
 use ureq::{Proxy, ProxyProtocol};
 
-use crate::types::without_brackets;
+use crate::types::{Subnet, without_brackets};
 
 /// In order of precedence. `http_proxy` does not apply to HTTPS.
 const PROXY_VARIABLES: [&str; 4] = ["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
@@ -72,28 +72,12 @@ fn is_exempt(host: &str, no_proxy: &str) -> bool {
     let mut entries = no_proxy.split([',', ' ', '\t']).filter(|entry| !entry.is_empty());
     match host.parse::<IpAddr>() {
         _ if no_proxy == "*" => true,
-        Ok(address) => entries.any(|entry| is_in_block(address, entry) == Some(true)),
+        Ok(address) => entries.filter_map(Subnet::parse).any(|it| it.contains(address.into())),
         Err(_) => {
             let dotted = |name: &str| format!(".{}", name.trim_matches('.').to_ascii_lowercase());
             entries.any(|entry| dotted(host).ends_with(&dotted(entry)))
         }
     }
-}
-
-/// Returns `None` unless `block` is an address or a CIDR block of the same family.
-fn is_in_block(address: IpAddr, block: &str) -> Option<bool> {
-    let (network, prefix_len) =
-        block.split_once('/').map_or((block, None), |(network, len)| (network, Some(len)));
-    let (common_bits, width) = match (address, network.parse().ok()?) {
-        (IpAddr::V4(address), IpAddr::V4(network)) => {
-            ((address.to_bits() ^ network.to_bits()).leading_zeros(), u32::BITS)
-        }
-        (IpAddr::V6(address), IpAddr::V6(network)) => {
-            ((address.to_bits() ^ network.to_bits()).leading_zeros(), u128::BITS)
-        }
-        _ => return None,
-    };
-    Some(common_bits >= prefix_len.map_or(Some(width), |len| len.parse().ok())?)
 }
 
 #[cfg(test)]

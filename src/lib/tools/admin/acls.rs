@@ -1,17 +1,17 @@
 //! Checks, builds and displays ACLs with names as users write them.
 
-use std::net::IpAddr;
-
 use crate::client::{
     Acl, AclOperation, Admin, ClientError, ErrorCode, PatternType, Permission, ResourceKind,
 };
-pub use crate::resources::acl_names::{ANY, USER_PREFIX, principal_of};
+pub use crate::resources::acl_names::{ANY, USER_PREFIX, operation_named, principal_of};
 use crate::resources::acl_names::{applies_to, combinations, pattern};
 use crate::tools::ToolError;
-use crate::types::TopicName;
+use crate::types::{Subnet, TopicName};
 
 /// A literal `*`. Other clients can create a literal pattern that ends with one.
 pub const ESCAPED_STAR: &str = "\\*";
+/// The `metadata.version` from which brokers enforce subnets (KIP-1276): Kafka 4.4-IV1.
+const SUBNET_METADATA_VERSION: i16 = 32;
 
 /// Fetches all ACLs. Brokers without an authorizer have none.
 pub async fn fetch_if_enabled(admin: &Admin) -> Result<Vec<Acl>, ClientError> {
@@ -21,9 +21,28 @@ pub async fn fetch_if_enabled(admin: &Admin) -> Result<Vec<Acl>, ClientError> {
     }
 }
 
-/// Returns whether `acl` names exactly this user. The wildcard names nobody.
-pub fn names_user(acl: &Acl, user: &str) -> bool {
-    user != ANY && acl.rule.principal.strip_prefix(USER_PREFIX) == Some(user)
+/// Returns whether `acl` is deleted with this user. A deny ACL stays, because the principal may
+/// still authenticate with a token or a certificate, and `User:*` may allow what it denies.
+pub fn is_deleted_with_user(acl: &Acl, user: &str) -> bool {
+    acl.rule.permission == Permission::Allow
+        && user != ANY
+        && acl.rule.principal.strip_prefix(USER_PREFIX) == Some(user)
+}
+
+/// Returns whether the host of `acl` is a subnet.
+pub fn has_subnet(acl: &Acl) -> bool {
+    acl.rule.host.contains('/')
+}
+
+/// Fails if one of `acls` has a subnet that the brokers would store, but never match.
+pub async fn check_subnets(admin: &Admin, acls: &[Acl]) -> Result<(), ToolError> {
+    let Some(acl) = acls.iter().find(|acl| has_subnet(acl)) else { return Ok(()) };
+    if admin.feature_level("metadata.version").await? >= SUBNET_METADATA_VERSION {
+        return Ok(());
+    }
+    let message = format!("the brokers would not enforce the subnet {}", acl.rule.host);
+    Err(ToolError::invalid(message)
+        .hint("subnets need Kafka 4.4 or klog 0.4; add an ACL for each IP address instead"))
 }
 
 /// Returns an ACL for each valid combination of principal, resource and operation. Rejects input
@@ -159,11 +178,10 @@ fn reject_unmatchable(
         })?;
     }
 
-    if host != ANY && host.parse::<IpAddr>().is_err() {
-        let error = ToolError::invalid(format!("invalid host '{host}': expected an IP address"));
-        return Err(
-            error.hint("use an address such as 10.0.0.7 or ::1, or omit --from to match all hosts")
-        );
+    if host != ANY && Subnet::parse(host).is_none() {
+        let message = format!("invalid host '{host}': expected an IP address or a subnet");
+        return Err(ToolError::invalid(message)
+            .hint("use 10.0.0.7, ::1 or 10.0.0.0/8, for example, or omit --from for all hosts"));
     }
     Ok(())
 }

@@ -108,7 +108,7 @@ pub async fn set_passwords(
     results
 }
 
-/// Returns the ACLs that must go with the credentials that [`delete`] removes. A later user of the
+/// Returns the allow ACLs that must go with the credentials that [`delete`] removes. A later user of the
 /// same name would get their rights. A user who keeps a credential keeps the ACLs.
 pub async fn orphaned_acls(
     admin: &Admin,
@@ -122,7 +122,7 @@ pub async fn orphaned_acls(
         return Ok(Vec::new());
     }
     let mut acls = acls::fetch_if_enabled(admin).await?;
-    acls.retain(|acl| acls::names_user(acl, user));
+    acls.retain(|acl| acls::is_deleted_with_user(acl, user));
     Ok(acls)
 }
 
@@ -134,7 +134,7 @@ pub async fn delete_acls(admin: &Admin, user: &str, acls: &[Acl]) -> Result<(), 
     deleted.map_err(|error| {
         ToolError::from(error)
             .context(format!("user '{user}' was deleted, but its ACLs remain"))
-            .hint(format!("run: klog acl remove --user {}", shell_quote(user)))
+            .hint(format!("run: klog acl remove --allow --user {}", shell_quote(user)))
     })
 }
 

@@ -14,10 +14,11 @@ use crate::client::{
 use crate::records::text::count_of;
 use crate::resources::entries::{AclEntry, Binding};
 use crate::tools::admin::acls::{
-    ANY, applies_to_user, combine, display_name, fetch_if_enabled, names_user, principal_of,
-    user_of,
+    ANY, applies_to_user, check_subnets, combine, display_name, fetch_if_enabled, has_subnet,
+    is_deleted_with_user, principal_of, user_of,
 };
 use crate::tools::admin::topic_config::value_in;
+use crate::types::Subnet;
 use crate::types::address::split_host_port;
 
 const ALLOWS_EVERYONE: &str = "allow.everyone.if.no.acl.found";
@@ -105,7 +106,7 @@ fn entry_of(acl: &Acl) -> AclEntry {
 }
 
 /// Adds the differences to `plan`. An undeclared ACL is deleted if its resource is `pruned`, or if
-/// it names one of the `deleted_users`.
+/// it allows one of the `deleted_users` something.
 pub fn plan(
     plan: &mut Plan<'_>,
     declared: &BTreeSet<Acl>,
@@ -125,8 +126,9 @@ pub fn plan(
     let existing = BTreeSet::from_iter(existing?);
 
     let is_pruned = |acl: &Acl| pruned.is_some_and(|selection| selection.has(&display_name(acl)));
-    let is_orphaned =
-        |acl: &Acl| deleted_users.get(user_of(acl)).is_some_and(|user| names_user(acl, user));
+    let is_orphaned = |acl: &Acl| {
+        deleted_users.get(user_of(acl)).is_some_and(|user| is_deleted_with_user(acl, user))
+    };
     if let Some(selection) = pruned {
         for acl in declared {
             selection.note([display_name(acl).as_str()]);
@@ -160,6 +162,11 @@ pub fn plan(
         .iter()
         .map(|acl| Change::new(user_of(acl), "delete", Some(describe(acl)), None))
         .collect();
+    if let Some(index) = added.iter().position(has_subnet)
+        && let Err(error) = connection.block_on(check_subnets(&admin, &added))
+    {
+        additions[index].state = State::Failed(error.into());
+    }
 
     let on_cluster = |acl: &&Acl| acl.kind == ResourceKind::Cluster;
     let before: Vec<&Acl> = existing.iter().filter(on_cluster).collect();
@@ -255,12 +262,12 @@ fn lockout<'a>(
     let old = rules(before);
     let new = rules(after);
     let allows = |rules: &[crate::client::AclEntry], host: &str| {
-        let mut rules =
-            rules.iter().filter(|rule| rule.host == ANY || is_same_address(&rule.host, host));
+        let mut rules = rules.iter().filter(|rule| covers_host(&rule.host, host));
         !rules.clone().any(|rule| rule.permission == Permission::Deny)
             && rules.any(|rule| rule.operation != AclOperation::Describe)
     };
     // NAT can change the address that a remote broker sees, so the client may have any of these.
+    // A subnet stands for those of its addresses that no narrower ACL names.
     let mut hosts: Vec<&str> =
         old.iter().chain(&new).map(|rule| rule.host.as_str()).chain([ANY]).collect();
     let cluster = connection.client().cluster();
@@ -305,6 +312,12 @@ fn lockout<'a>(
         (Some(own), None) if !is_first => Lockout::Certain(own),
         _ => Lockout::Possible,
     }
+}
+
+/// Returns whether an ACL with the host `outer` applies to all clients that `inner` stands for.
+fn covers_host(outer: &str, inner: &str) -> bool {
+    let subnets = Subnet::parse(outer).zip(Subnet::parse(inner));
+    outer == ANY || outer == inner || subnets.is_some_and(|(outer, inner)| outer.contains(inner))
 }
 
 /// Compares two IP addresses in any spelling.

@@ -50,7 +50,7 @@ struct DeleteArgs {
     /// SCRAM-SHA-256 or SCRAM-SHA-512 [default: both]
     #[arg(long, value_name = "NAME", value_parser = mechanism_parser())]
     mechanism: Option<Mechanism>,
-    /// Keep the ACLs that name the users
+    /// Keep the allow ACLs that name the users
     #[arg(long)]
     keep_acls: bool,
     #[command(flatten)]
@@ -148,8 +148,8 @@ fn password_command() -> Subcommand {
 fn delete_command() -> Subcommand {
     Subcommand::new("delete", "Delete users, or their credentials for one mechanism", delete)
         .details(
-            "A user who loses the last credential also loses the ACLs that name it, so that a later \
-             user of that name starts without rights. Quotas are kept.\n\n\
+            "A user who loses the last credential also loses the allow ACLs that name it, so that \
+             a later user of that name starts without rights. Deny ACLs and quotas are kept.\n\n\
              klog brokers close the users' connections. Apache \
              Kafka does so only after connections.max.reauth.ms, if that is set.",
         )

@@ -5,6 +5,7 @@ use crate::protocol::api::k31_delete_acls::RequestFilter;
 use crate::security::{
     Acl, AclEntry, AclFilter, AclOperation, PatternFilter, PatternType, Permission, ResourceKind,
 };
+use crate::types::Subnet;
 
 /// The error message of the ACL APIs if there is no authorizer.
 pub const NO_AUTHORIZER: &str = "No Authorizer is configured on the broker";
@@ -18,6 +19,9 @@ fn parse_code<T>(number: i8, what: &str, of_number: impl Fn(i8) -> Option<T>) ->
 
 /// Parses and validates an ACL binding.
 pub fn acl(requested: RequestCreation) -> Result<Acl, String> {
+    if requested.host.contains('/') && Subnet::parse(&requested.host).is_none() {
+        return Err(format!("Invalid CIDR notation '{}'", requested.host));
+    }
     let rule = AclEntry {
         principal: requested.principal,
         host: requested.host,
