@@ -24,6 +24,8 @@ pub struct Stored {
     positions: BTreeMap<u64, Position>,
     /// The keys of a deleted topic that had this name.
     obsolete: Vec<String>,
+    /// Whether the topic has restored records, which may be those of the deleted one.
+    is_restored: bool,
 }
 
 /// Where a follower stores its positions, and what it must store besides them.
@@ -101,6 +103,7 @@ impl Stored {
             has_topic_id,
             positions,
             obsolete,
+            is_restored: false,
         })
     }
 
@@ -122,6 +125,11 @@ impl Stored {
     /// Returns whether the entries were for a deleted topic of the same name.
     pub fn is_recreated(&self) -> bool {
         !self.obsolete.is_empty()
+    }
+
+    /// Lets a first run start at the end of the files, even if the topic was recreated.
+    pub fn mark_restored(&mut self) {
+        self.is_restored = true;
     }
 
     /// Returns for each log how far it was read: the last write that was seen, the offset, and the
@@ -164,8 +172,9 @@ impl Follower {
 
     /// Returns to the stored positions. Open files stay open, because they may have been deleted.
     pub fn restore(&mut self, stored: Stored) {
-        let Stored { topic, prefix, started_ns, positions, obsolete, .. } = stored;
-        self.is_skipping = self.starts_at_end && started_ns.is_none() && obsolete.is_empty();
+        let Stored { topic, prefix, started_ns, positions, obsolete, is_restored, .. } = stored;
+        self.is_skipping =
+            self.starts_at_end && started_ns.is_none() && (obsolete.is_empty() || is_restored);
         let catalog = &mut self.catalog;
         catalog.started_ns = started_ns.unwrap_or(catalog.started_ns);
         let first_run = FirstRun { started_ns: catalog.started_ns, topic: Some(topic) };

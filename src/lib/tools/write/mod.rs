@@ -3,4 +3,5 @@
 
 pub mod create;
 pub mod job;
+pub mod restored;
 pub mod target;

@@ -4,10 +4,11 @@ use std::collections::btree_map::{BTreeMap, Entry};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use klog::client::Header;
+use klog::client::{Header, TopicInfo};
 use klog::internal::os::sys::raise_descriptor_limit;
 use klog::internal::tools::follow::{Follower, Stored, pod_of};
 use klog::internal::tools::write::job::replicas_of;
+use klog::internal::tools::write::restored::RestoredTopics;
 use klog::internal::tools::{CancellationToken, Lag, ToolError};
 
 use super::file_reader::FileReader;
@@ -115,14 +116,17 @@ impl<'s> Shipper<'_, 's> {
         // With the topic's replication factor, the positions survive what the records survive.
         let entries = sink.delivery.job.load_progress(replicas_of(&topic))?;
         let mut stored = Stored::read(&entries, &topic)?;
-        if stored.is_recreated() {
+        let is_recreated = stored.is_recreated();
+        if self.options.has_derived_id && !self.has_committed {
+            inherit(session, &self.follower, &topic, sink.delivery.job.progress(), &mut stored)?;
+        }
+        if stored.is_new() && self.check_first_run(&topic)? {
+            stored.mark_restored();
+        } else if is_recreated {
             out.warn(format!(
                 "topic '{}' was deleted and created again, so the files are shipped anew",
                 topic.name
             ));
-        }
-        if self.options.has_derived_id && !self.has_committed {
-            inherit(session, &self.follower, &topic, sink.delivery.job.progress(), &mut stored)?;
         }
         if self.feeder.records == 0 {
             let verb = if stored.is_new() { "starting" } else { "resuming" };
@@ -137,6 +141,13 @@ impl<'s> Shipper<'_, 's> {
         self.commit_at = None;
         self.feeder.bytes = self.committed_bytes;
         self.ship(sink)
+    }
+
+    /// Returns whether the topic has restored records.
+    fn check_first_run(&self, topic: &TopicInfo) -> Result<bool, ToolError> {
+        let to = self.session.endpoint();
+        let restored = RestoredTopics::fetch(to, &self.session.out)?;
+        restored.check_first_run(to, topic, self.options.names_start)
     }
 
     /// Names what was not shipped, and fails unless a later run will ship it.

@@ -31,7 +31,7 @@ pub struct FollowArgs {
     /// With --follow, begin at the files' start or end
     ///
     /// 'end' skips the lines that exist at the first run. Later runs resume, and read new files
-    /// from their start. -o is short for it.
+    /// from their start. A first run into a restored topic needs it. -o is short for it.
     #[arg(long, value_name = "WHERE", value_parser = args::choice(OFFSETS), requires = "follow")]
     #[arg(hide_short_help = true)]
     offset: Option<Offset>,
@@ -70,6 +70,11 @@ impl FollowArgs {
             starts_at_end: self.offset == Some(Offset::End),
             ends: self.exit,
         }
+    }
+
+    /// Returns whether the user has said where a first run starts.
+    pub fn names_start(&self) -> bool {
+        self.offset.is_some()
     }
 
     pub fn check(

@@ -32,6 +32,8 @@ pub struct Options {
     pub follow: FollowParams,
     /// Whether `--follow` has derived its transactional id from the patterns.
     pub has_derived_id: bool,
+    /// Whether `--offset` says where a first run of `--follow` starts.
+    pub names_start: bool,
     pub progress_topic: Option<TopicName>,
     pub splitter: LineSplitter,
     pub framing: Framing,
@@ -175,6 +177,7 @@ impl Options {
             txn,
             follow: args.following.params(),
             has_derived_id: args.txn.is_none(),
+            names_start: args.following.names_start(),
             progress_topic: args.following.progress_topic,
             splitter: LineSplitter { first_line: args.following.multiline, container },
             key_schema: args.key_schema,

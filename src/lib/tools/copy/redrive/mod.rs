@@ -14,16 +14,18 @@ mod send;
 
 use std::collections::BTreeSet;
 
-use crate::client::TopicInfo;
+use crate::client::{ConsumerRecord, TopicInfo};
 use crate::records::binary_headers::number;
 use crate::records::offset_expr::OffsetRange;
 use crate::records::text::excerpt;
 use crate::tools::read::blocking::read_records;
 use crate::tools::read::pipeline::Progress;
 use crate::tools::write::job::ProgressStore;
+use crate::tools::write::restored::RestoredTopics;
 use crate::tools::{Endpoint, Silent, ToolError, ToolErrorKind};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 use destination::Destination;
+use headers::Framework;
 pub(crate) use headers::{ErrorHeaders, is_error_header};
 use ledger::OffsetSet;
 use newer_state::{LetterId, NewerState};
@@ -94,6 +96,7 @@ pub struct Redrive {
     source: TopicInfo,
     targets: Vec<Destination>,
     newer_state: NewerState,
+    restored: RestoredTopics,
     /// By partition index. The sets may include offsets without a record.
     selected: Vec<OffsetSet>,
 }
@@ -186,6 +189,22 @@ fn recorded_partition(
         .hint("add partitions with 'klog topic grow', or choose another topic with --to")),
         partition => Ok(partition),
     }
+}
+
+/// Returns why the offset in the headers of a dead letter may name another record than its original.
+fn stale_offset_reason(
+    letter: &ConsumerRecord<'_>,
+    errors: &ErrorHeaders<'_>,
+    restored: &RestoredTopics,
+) -> Option<&'static str> {
+    let topic = str::from_utf8(errors.topic?).ok()?;
+    if restored.is_renumbered_since(topic, letter.timestamp) {
+        return Some("its topic has been restored since, and has other offsets");
+    }
+    // A broker writes the dead letters of a share group without a producer id.
+    let is_copy =
+        errors.framework == Some(Framework::ShareGroup) && letter.batch.producer.is_some();
+    is_copy.then_some("the dead letter is a copy, so its offset may be that of another cluster")
 }
 
 /// Removes sorted dead letters from a selection, and returns how many of them it had.

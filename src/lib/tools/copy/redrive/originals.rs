@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{ControlFlow, Range};
 
 use super::headers::{ErrorHeaders, Framework, is_error_header};
-use super::{is_reserved, missing_original};
+use super::{is_reserved, missing_original, stale_offset_reason};
 use crate::client::{Consumer, ConsumerRecord, Header, Isolation, NewRecord, TimestampType};
 use crate::records::binary_headers::number;
 use crate::tools::admin::topic_config::{try_describe, value_in};
 use crate::tools::read::source::Ranges;
 use crate::tools::read::source::Source;
+use crate::tools::write::restored::RestoredTopics;
 use crate::tools::{Endpoint, Reporter, ToolError};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition, WallMs};
 
@@ -32,6 +33,7 @@ pub struct Originals<'a> {
     windows: VecDeque<Window>,
     /// How far ahead of the broker's clock a producer may stamp a record, by topic.
     ahead_ms_max: BTreeMap<TopicName, i64>,
+    restored: RestoredTopics,
 }
 
 /// The records of one fetch.
@@ -105,7 +107,11 @@ impl Payload<'_> {
 }
 
 impl<'a> Originals<'a> {
-    pub fn new(endpoint: Endpoint<'a>, reporter: &'a dyn Reporter) -> Originals<'a> {
+    pub fn new(
+        endpoint: Endpoint<'a>,
+        restored: RestoredTopics,
+        reporter: &'a dyn Reporter,
+    ) -> Originals<'a> {
         let consumer = endpoint.enter(|| Consumer::new(endpoint.client));
         Originals {
             endpoint,
@@ -113,6 +119,7 @@ impl<'a> Originals<'a> {
             logs: Vec::new(),
             windows: VecDeque::new(),
             ahead_ms_max: BTreeMap::new(),
+            restored,
         }
     }
 
@@ -134,6 +141,13 @@ impl<'a> Originals<'a> {
         let has_only_headers = letter.key.is_none() && letter.value.is_none() && may_omit_record;
         if !has_only_headers && errors.framework != Some(Framework::ShareGroup) {
             return Ok(Contents::Own);
+        }
+
+        // A dead letter with a key or a value is compared with the record at its offset.
+        if has_only_headers
+            && let Some(reason) = stale_offset_reason(letter, errors, &self.restored)
+        {
+            return Ok(Contents::Missing(reason.to_owned()));
         }
 
         let location = location(errors);

@@ -9,7 +9,7 @@ use super::newer_state::{LetterId, NewerState};
 use super::originals::{Contents, Originals};
 use super::{
     Redrive, RedriveCount, RedriveParams, at_record, cannot_redrive, index_of, read_records,
-    recorded_partition, remove_letters,
+    recorded_partition, remove_letters, stale_offset_reason,
 };
 use crate::client::{
     ClientError, ConsumerRecord, ErrorCode, Fetched, Isolation, NewRecord, TopicInfo,
@@ -21,6 +21,7 @@ use crate::records::text::{count_of, excerpt};
 use crate::tools::copy::named_offset;
 use crate::tools::read::source::{Ranges, gap_error};
 use crate::tools::read::time_range::{self, TimeFilter};
+use crate::tools::write::restored::RestoredTopics;
 use crate::tools::write::target::Target;
 use crate::tools::{Endpoint, Reporter, ToolError, offsets};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
@@ -85,6 +86,7 @@ impl Redrive {
             ends: by_index.iter().map(|range| range.end).collect(),
             selected: vec![OffsetSet::default(); source.partitions.len()],
             newer_state: NewerState::default(),
+            restored: RestoredTopics::fetch(endpoint, reporter)?,
             params,
             source,
             targets,
@@ -92,7 +94,7 @@ impl Redrive {
 
         let mut planner =
             Planner { plan, endpoint, reporter, guards: Vec::new(), tally: Tally::default() };
-        let mut originals = Originals::new(endpoint, reporter);
+        let mut originals = Originals::new(endpoint, planner.plan.restored.clone(), reporter);
         let starts = by_index.iter().map(|range| range.start).collect();
         planner.select(ranges, starts, &ledger, &mut originals, filter)?;
         planner.name_topics_read(&originals);
@@ -160,6 +162,16 @@ impl Planner<'_> {
         errors: &ErrorHeaders<'_>,
         contents: &Contents<'_>,
     ) -> Result<(), ToolError> {
+        let restored_end = self.plan.restored.end(tp);
+        if letter.offset < restored_end && !self.plan.params.again {
+            let message = "it was restored from a backup, which does not say whether it has been \
+                           redriven";
+            return Err(cannot_redrive(message).hint(format!(
+                "send it anyway with --again, or start after the restored records with -p {} -o \
+                 {restored_end}",
+                tp.partition
+            )));
+        }
         // A topic with the original's name may be the copy, whose records have another form.
         if let Some(cluster) = errors.cluster
             && self.plan.params.to.is_none()
@@ -207,7 +219,11 @@ impl Planner<'_> {
         let count = self.tally.count(index, errors.error());
         if target.is_compacted {
             let id = LetterId { partition: index_of(tp), offset: letter.offset, count };
-            watch_key(&mut self.plan.newer_state, id, &target.info, &record, errors, of_key);
+            let is_stale = stale_offset_reason(letter, errors, &self.plan.restored).is_some();
+            let original =
+                errors.offset.filter(|_| !is_stale).and_then(number).and_then(Offset::new);
+            let state = &mut self.plan.newer_state;
+            watch_key(state, id, &target.info, &record, (errors, original), of_key);
         }
         Ok(())
     }
@@ -401,16 +417,15 @@ impl Tally {
 }
 
 /// Registers a record for a compacted target with each partition that may hold the state of its
-/// key.
+/// key. `original` is the offset of its original, if that is known.
 fn watch_key(
     state: &mut NewerState,
     id: LetterId,
     target: &TopicInfo,
     record: &NewRecord<'_>,
-    errors: &ErrorHeaders<'_>,
+    (errors, original): (&ErrorHeaders<'_>, Option<Offset>),
     of_key: Option<PartitionIndex>,
 ) {
-    let original = errors.offset.and_then(number).and_then(Offset::new);
     let mut partitions: BTreeSet<PartitionIndex> =
         record.partition.into_iter().chain(of_key).collect();
     if partitions.is_empty() {

@@ -65,7 +65,7 @@ impl Redrive {
             targets: Vec::new(),
             selected: self.selected.clone(),
             ledger,
-            originals: Originals::new(endpoint, reporter),
+            originals: Originals::new(endpoint, self.restored.clone(), reporter),
             uncommitted: vec![Offset::ZERO..Offset::ZERO; self.selected.len()],
             outcome,
         };

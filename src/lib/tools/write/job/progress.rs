@@ -71,6 +71,11 @@ impl ProgressStore {
         }
     }
 
+    /// Names the store in a default topic, whose transactional id is unknown. It can only be read.
+    pub(in crate::tools::write) fn in_topic(topic: &TopicName) -> ProgressStore {
+        ProgressStore::named("", topic.clone(), None)
+    }
+
     fn named(owner: &str, default: TopicName, topic: Option<&TopicName>) -> ProgressStore {
         let topic = topic.filter(|topic| **topic != default);
         let quoted = escaped(owner);
