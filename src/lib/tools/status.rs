@@ -39,6 +39,8 @@ pub struct Status {
     pub connected_clusters: Metric,
     lag: Mutex<Option<Lag>>,
     reading: Mutex<Reading>,
+    /// Why the last run of a tool that runs at intervals has failed.
+    failure: Mutex<Option<String>>,
     /// The most serious error of the current outage of each [`Side`], with its notice.
     outages: Mutex<[Option<(Severity, String)>; 2]>,
 }
@@ -62,6 +64,9 @@ pub(super) struct Reading {
     pub positions: BTreeMap<TopicPartition, Offset>,
     /// Whether the tool knows its partitions, and each of them has a position.
     pub is_complete: bool,
+    /// Whether the tool runs at intervals. Records then wait although it has not stalled, and its
+    /// lag includes those behind an open transaction.
+    pub is_periodic: bool,
 }
 
 /// A counter or a gauge.
@@ -107,6 +112,15 @@ impl Status {
 
     pub(super) fn lag(&self) -> Option<Lag> {
         *self.lag.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records why the last run has failed, or that it has succeeded.
+    pub fn set_failure(&self, failure: Option<String>) {
+        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = failure;
+    }
+
+    pub(super) fn failure(&self) -> Option<String> {
+        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the notice of the outage that lasts on this side, if there is one.

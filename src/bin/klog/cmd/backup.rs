@@ -21,7 +21,7 @@ use crate::command::{Names, Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
 use crate::output::report::{count_of, format_size};
-use crate::output::{Output, Unit};
+use crate::output::{Output, STATUS, Unit};
 use crate::process::signals;
 use crate::session::{Session, registry};
 
@@ -127,7 +127,7 @@ pub fn command() -> Subcommand {
              ACLs, quotas and the names of users. It changes nothing in the cluster. A run that \
              fails or is killed leaves the earlier ones intact.\n\n\
              Topics whose names start with __ are left out, unless -t names them. So is _schemas, \
-             because the schemas are saved anyway.\n\n\
+             because the schemas are saved anyway. With -t, a run saves no users, ACLs or quotas.\n\n\
              The command exits with 1 if the cluster has deleted records or tombstones before they \
              were saved. The rest of that run is saved all the same.",
         )
@@ -156,7 +156,9 @@ fn run(args: BackupArgs, ctx: &Context) -> anyhow::Result<()> {
         groups: patterns(&args.selection.groups)?,
         saves_schemas,
         registry: registry.as_ref(),
-        timeout: (!args.follow).then(|| args.wait.timeout()),
+        saves_group_configs: !args.without.contains(&Kind::GroupConfigs),
+        timeout: args.wait.timeout(),
+        follows: args.follow,
     };
     let session = Session::open_parallel(client_config(ctx)?)?;
     session.prefer_current();
@@ -205,6 +207,8 @@ impl Runner<'_> {
                 None => {
                     result?;
                     out.recovered(Side::Source);
+                    let failure = self.failures.first().or(self.outcome.failures.get(losses_count));
+                    STATUS.set_failure(failure.map(|failure| failure.message.clone()));
                 }
             }
             if shutdown.is_cancelled() {
@@ -232,7 +236,11 @@ impl Runner<'_> {
             session.block_on(session.client.metadata(Topics::All)).map_err(ToolError::from)?;
         let mut failures = Vec::new();
         let topics = self.select(&cluster, &mut failures)?;
-        let exports = saved::export(session, &self.args.without, &mut failures);
+        let exports = if self.selection.names_topics() {
+            saved::Exports::new()
+        } else {
+            saved::export(session, &self.args.without, &mut failures)
+        };
         let mut progress = session.out.progress("saved", None, Unit::Records);
         let summary = self
             .backup
@@ -308,12 +316,16 @@ impl SelectionArgs {
 }
 
 impl TopicSelection {
+    /// Returns whether `-t` is given.
+    pub fn names_topics(&self) -> bool {
+        !self.exact_names.is_empty() || !self.patterns.is_empty()
+    }
+
     pub fn has(&self, name: &str) -> bool {
         let matches =
             |patterns: &[(String, Regex)]| patterns.iter().any(|(_, it)| it.is_match(name));
         let is_named = self.exact_names.iter().any(|it| it == name) || matches(&self.patterns);
-        (is_named || (self.exact_names.is_empty() && self.patterns.is_empty()))
-            && !matches(&self.excluded)
+        (is_named || !self.names_topics()) && !matches(&self.excluded)
     }
 }
 

@@ -7,7 +7,7 @@ use klog::client::ClientError;
 use klog::internal::records::time::{format_time, invalid_time_message, now_ms, parse_time};
 use klog::internal::tools::apply::Kind;
 use klog::internal::tools::backup::{
-    Depth, Moment, MomentParams, MomentTopic, Restore, RestoreParams,
+    Depth, Moment, MomentParams, MomentTopic, Restore, RestoreParams, SavedOffsets,
 };
 use klog::types::TopicName;
 use serde::Serialize;
@@ -43,9 +43,15 @@ struct RestoreArgs {
     selection: SelectionArgs,
     /// Put this before each topic's name
     ///
-    /// Groups and subjects keep their names.
+    /// Subjects keep their names. Only the groups in --groups get offsets in these topics.
     #[arg(long, value_name = "TEXT", value_parser = topic_prefix)]
     prefix: Option<String>,
+    /// Only set the groups back to their saved offsets
+    ///
+    /// It uses the last run before --until. The topics must still be those that were saved.
+    #[arg(long, requires = "groups")]
+    #[arg(conflicts_with_all = ["prefix", "include_deleted", "with", "replicas", "config", "dry_run"])]
+    offsets_only: bool,
     /// Also restore deleted topics and records
     ///
     /// Without it, the restore leaves out what retention, a trim or a deletion had removed by that
@@ -143,6 +149,7 @@ pub fn command() -> Subcommand {
             ("klog restore ./nightly --dry-run", "Verify a backup, and list its topics"),
             ("klog restore ./nightly --profile dr --with acls,quotas", "Restore a whole cluster"),
             ("klog restore ./nightly -t orders --until -2h --prefix old.", "Restore a topic beside the original, as it was two hours ago"),
+            ("klog restore ./nightly --groups billing --offsets-only", "Undo a reset of a group"),
         ])
         .acls(&[
             (Resource::Topic, "create read write alter alter-configs"),
@@ -159,6 +166,11 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
     let started = Instant::now();
     let selection = args.selection.parse()?;
     let groups = patterns(&args.selection.groups)?;
+    if args.offsets_only {
+        let saved =
+            SavedOffsets::load(&args.dir, args.until, &|name| selection.has(name), &groups)?;
+        return restore_offsets(&saved, started, ctx);
+    }
     let progress_topic = args.progress_topic.as_deref().map(TopicName::new).transpose();
     let progress_topic = progress_topic.map_err(ClientError::from)?;
     let prefix = args.prefix.as_deref().unwrap_or_default();
@@ -185,6 +197,8 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
         replicas: args.replicas,
         configs: args.config.iter().cloned().collect(),
         groups,
+        group_configs: saved::group_configs(&moment.definitions),
+        names_topics: selection.names_topics(),
         keeps_schema_ids: args.keep_schema_ids,
         registry: registry.as_ref(),
         allows_loss: args.allow_loss,
@@ -225,6 +239,19 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
         failures,
     };
     outcome.print("restored", started, out)
+}
+
+fn restore_offsets(saved: &SavedOffsets, started: Instant, ctx: &Context) -> anyhow::Result<()> {
+    let session = Session::open_current(ctx)?;
+    let summary = saved.restore(session.endpoint())?;
+    ctx.out.info(format!("the offsets are those of {}", format_time(saved.time_ms)));
+    let outcome = Outcome {
+        topics: saved.topics_count(),
+        groups: summary.groups,
+        failures: summary.errors.iter().map(Failure::from).collect(),
+        ..Outcome::default()
+    };
+    outcome.print("restored", started, ctx.out)
 }
 
 fn print_plan(mut moment: Moment, prefix: &str, out: Output) -> anyhow::Result<()> {

@@ -27,7 +27,7 @@ pub mod copy;
 
 pub mod follow {
     pub use crate::tools::follow::{
-        Chunk, ContainerFormat, FilePattern, Flush, FollowParams, Follower, Inheritance,
+        Chunk, ContainerFormat, FilePattern, Flush, FollowParams, Follower, Inheritance, Joined,
         LINE_BYTES_MAX, LineSplitter, Malformed, Message, SentLines, Stored, pod_of,
     };
 }
@@ -48,12 +48,15 @@ pub mod read;
 pub mod write {
     pub mod create;
     pub mod job;
+    pub mod restored {
+        pub use crate::tools::write::restored::RestoredTopics;
+    }
     pub mod target;
 }
 
 pub mod backup {
     pub use crate::tools::backup::{
         Backup, BackupParams, Depth, Moment, MomentParams, MomentTopic, Restore, RestoreParams,
-        RestoreSummary, RunSummary,
+        RestoreSummary, RunSummary, SavedOffsets,
     };
 }

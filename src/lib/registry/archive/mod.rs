@@ -1,6 +1,7 @@
 //! All schemas of a registry with their ids.
 
 mod restore;
+mod same;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
+use super::same::Located;
 use super::{Archive, ArchivedVersion, Entry, Result};
 use crate::registry::declared::{DeclaredReference, DeclaredSchema, DeclaredText, Pin};
 use crate::registry::model::{DEFAULT_CONTEXT, has_encryption_rule, split_context};
@@ -36,17 +37,29 @@ pub struct Destination<'a> {
     pub existing: &'a Archive,
     /// Whether the original topics stay in use, so that no subject may get another latest version.
     pub is_beside: bool,
+    /// The subjects that are restored only because others need them. They keep their latest version
+    /// too.
+    pub foreign_subjects: &'a BTreeSet<String>,
     /// Whether subjects may still be in IMPORT mode.
     pub was_interrupted: bool,
+}
+
+impl Destination<'_> {
+    fn keeps_latest(&self, subject: &str) -> bool {
+        self.is_beside || self.foreign_subjects.contains(subject)
+    }
 }
 
 impl Archive {
     /// Names an id or a version that means another schema in `existing`, if there is one.
     pub fn conflict(&self, existing: &Archive) -> Option<String> {
-        let contents = existing.contents_by_id();
+        let by_id = existing.entries().map(|(subject, _, version)| {
+            ((split_context(subject).0, version.id), existing.locate(subject, version))
+        });
+        let by_id = BTreeMap::from_iter(by_id);
         self.entries().find_map(|(subject, number, version)| {
-            let other = contents.get(&(split_context(subject).0, version.id));
-            if other.is_some_and(|other| **other != version.content) {
+            let other = by_id.get(&(split_context(subject).0, version.id));
+            if other.is_some_and(|other| !other.has_same_content(self.locate(subject, version))) {
                 return Some(format!("schema id {}", version.id));
             }
             let is_taken =
@@ -101,9 +114,10 @@ impl Archive {
             if to.existing.latest(subject).is_none() {
                 continue;
             }
+            let keeps_latest = to.keeps_latest(subject);
             for (number, version) in versions {
                 version.is_deleted |=
-                    to.existing.get(subject, *number).map_or(to.is_beside, |it| it.is_deleted);
+                    to.existing.get(subject, *number).map_or(keeps_latest, |it| it.is_deleted);
             }
         }
         archive
@@ -113,13 +127,13 @@ impl Archive {
     /// may use the name, or the same one may have moved on.
     fn home(&self, subject: &str, to: &Destination<'_>) -> String {
         let Some(latest) = to.existing.latest(subject) else { return subject.to_owned() };
-        let has = |archive: &Archive, version: &ArchivedVersion| {
-            archive
-                .versions(subject)
-                .any(|it| it.content.get("schema") == version.content.get("schema"))
+        let has = |archive: &Archive, wanted: Located<'_>| {
+            archive.versions(subject).any(|it| archive.locate(subject, it).has_same_schema(wanted))
         };
-        let is_complete = self.versions(subject).all(|version| has(to.existing, version));
-        if is_complete || (!to.is_beside && has(self, latest)) {
+        let is_complete =
+            self.versions(subject).all(|version| has(to.existing, self.locate(subject, version)));
+        let is_behind = has(self, to.existing.locate(subject, latest));
+        if is_complete || (is_behind && !to.keeps_latest(subject)) {
             subject.to_owned()
         } else {
             format!("{subject}{SIDE_SUFFIX}")
@@ -186,7 +200,10 @@ impl Archive {
         for entry @ (subject, number, version) in self.entries() {
             let home = homes[subject].as_str();
             // A lookup would not find a soft-deleted version, and registering it would revive it.
-            let same = existing.versions(home).rfind(|it| it.content == version.content);
+            let saved = self.locate(subject, version);
+            let same = existing
+                .versions(home)
+                .rfind(|it| existing.locate(home, it).has_same_content(saved));
             if let Some(same) = same
                 && (version.is_deleted || (same.is_deleted && existing.latest(home).is_some()))
             {

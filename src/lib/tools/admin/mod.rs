@@ -4,6 +4,7 @@ pub mod acls;
 pub mod balance;
 pub mod groups;
 pub mod health;
+pub mod hidden_topics;
 pub mod ineffective;
 pub mod item_results;
 pub mod lag;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 
 use super::lag_age::LagAges;
-use crate::client::{Client, OffsetSpec};
+use crate::client::{Client, Isolation, OffsetSpec};
 use crate::net::monitor::{self, Monitored, Page};
 use crate::os::Acceptor;
 use crate::tools::read::source::Ranges;
@@ -72,7 +72,7 @@ impl Service {
             // The rest of a share group's lag may be the work of other members.
             let has_work = match reading.share_group {
                 Some(_) => status.held_records.get() > 0,
-                None => lag.is_some_and(|lag| lag.records > 0),
+                None => !reading.is_periodic && lag.is_some_and(|lag| lag.records > 0),
             };
             let stall = &self.stall;
             stall.lock().unwrap_or_else(PoisonError::into_inner).add(
@@ -95,7 +95,7 @@ impl Service {
         }
         let stalled =
             self.stall.lock().unwrap_or_else(PoisonError::into_inner).stalled_for(Instant::now());
-        self.outage().or(stalled.map(|time| {
+        self.outage().or_else(|| self.status.failure()).or(stalled.map(|time| {
             format!("stalled: records are waiting, and none was finished for {} s", time.as_secs())
         }))
     }
@@ -182,7 +182,11 @@ async fn measure_lag(client: &Client, reading: &mut Reading, ages: &mut LagAges)
         }
     }
     let request = reading.positions.keys().map(|tp| (tp.clone(), OffsetSpec::Latest));
-    let isolation = client.config().consumer.isolation;
+    let isolation = if reading.is_periodic {
+        Isolation::ReadUncommitted
+    } else {
+        client.config().consumer.isolation
+    };
     let ends = admin.list_offsets(&Vec::from_iter(request), isolation).await.ok()?;
 
     let mut unread = Ranges::new();

@@ -69,6 +69,9 @@ pub(super) struct SavedTopic {
     pub replicas: i16,
     /// Also set once a later generation exists.
     pub is_deleted: bool,
+    /// Whether records with schema ids have been saved since the schemas last were.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_schemas: bool,
     pub partitions: Vec<SavedPartition>,
 }
 
@@ -101,6 +104,9 @@ pub(super) struct SavedGroup {
     pub is_share: bool,
     /// The offset and the metadata, by partition.
     pub offsets: BTreeMap<u32, (i64, String)>,
+    /// The configs that are set on the group itself, if they are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub configs: Option<Configs>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

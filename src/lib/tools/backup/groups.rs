@@ -1,14 +1,16 @@
 //! Fetches the offsets of consumer groups and share groups, and commits them in another cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use regex::Regex;
 
 use super::format::{SavedGroup, SavedGroups};
 use crate::client::{
-    Client, ClientError, CommittedOffset, ErrorCode, GroupKind, GroupListing, concurrently,
+    Client, ClientError, CommittedOffset, ConfigSource, ErrorCode, GroupKind, GroupListing,
+    TopicInfo, concurrently,
 };
 use crate::records::error::Context as _;
+use crate::tools::admin::topic_config::Configs;
 use crate::tools::checkpoint::CheckpointOwner;
 use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{TopicName, TopicPartition};
@@ -71,18 +73,55 @@ impl FetchedGroups {
         }
     }
 
-    /// Updates the groups of a topic. Those that were not fetched keep their earlier offsets.
+    /// Adds the configs of the groups that have offsets in `topics`.
+    pub async fn add_configs(&mut self, client: &Client, topics: &[TopicInfo]) {
+        let mut groups = BTreeMap::new();
+        for saved in topics.iter().filter_map(|topic| self.by_topic.get(&topic.name)) {
+            groups.extend(saved.iter().map(|(name, group)| (name.clone(), group.is_share)));
+        }
+        if groups.is_empty() {
+            return;
+        }
+        let mut known = BTreeMap::new();
+        match client.admin().groups_with_configs().await.map(BTreeSet::from_iter) {
+            Ok(listed) => {
+                let without = groups.extract_if(.., |name, _| !listed.contains(name));
+                known.extend(without.map(|(name, _)| (name, Configs::new())));
+            }
+            // The list needs a permission on the cluster, and Kafka 4.1. Only the configs of a share
+            // group decide which records it gets, so only they are worth a request and an error.
+            Err(_) => groups.retain(|_, is_share| *is_share),
+        }
+        let requests = groups.keys().map(|group| fetch_configs(client, group));
+        for (group, configs) in groups.keys().zip(concurrently(requests).await) {
+            match configs.with_context(|| format!("cannot save the configs of group '{group}'")) {
+                Ok(configs) => drop(known.insert(group.clone(), configs)),
+                Err(error) => self.errors.push(error.hint(
+                    "get 'describe-configs' on it, or leave them out with --without group-configs",
+                )),
+            }
+        }
+        for (name, group) in self.by_topic.values_mut().flatten() {
+            group.configs = known.get(name).cloned();
+        }
+    }
+
+    /// Updates the groups of a topic. What was not fetched stays as it is.
     pub fn update(
         &mut self,
         topic: &TopicName,
         saved: &mut SavedGroups,
         patterns: &[(String, Regex)],
     ) {
+        let mut fetched = self.by_topic.remove(topic).unwrap_or_default();
+        for (name, group) in fetched.iter_mut().filter(|(_, group)| group.configs.is_none()) {
+            group.configs = saved.get(name).and_then(|earlier| earlier.configs.clone());
+        }
         saved.retain(|group, _| match &self.only {
-            Some(fetched) => fetched.binary_search(group).is_err(),
+            Some(names) => names.binary_search(group).is_err(),
             None => !is_selected(patterns, group),
         });
-        saved.extend(self.by_topic.remove(topic).unwrap_or_default());
+        saved.extend(fetched);
     }
 }
 
@@ -97,6 +136,13 @@ pub(super) async fn fetch_offsets(
     }
     let offsets = admin.share_group_offsets(group).await?.into_iter();
     Ok(offsets.filter_map(|(tp, at)| Some((tp, CommittedOffset::at(at.start?)))).collect())
+}
+
+/// Returns the configs that are set on the group itself.
+pub(super) async fn fetch_configs(client: &Client, group: &str) -> Result<Configs, ClientError> {
+    let entries = client.admin().group_configs(group).await?.into_iter();
+    let own = entries.filter(|entry| entry.source == ConfigSource::Group);
+    Ok(own.filter_map(|entry| Some((entry.name, entry.value?))).collect())
 }
 
 pub(super) async fn commit_offsets(

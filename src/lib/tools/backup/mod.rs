@@ -8,14 +8,17 @@ mod directory;
 mod format;
 mod groups;
 mod moment;
+mod offsets;
 mod restore;
 mod save;
+mod schema_ids;
 mod schemas;
 mod segment;
 mod selected;
 mod verify;
 
 pub use moment::{Moment, MomentParams};
+pub use offsets::SavedOffsets;
 pub use restore::{Restore, RestoreParams, RestoreSummary};
 pub use save::{Backup, BackupParams, RunSummary};
 pub use selected::MomentTopic;

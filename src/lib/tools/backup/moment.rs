@@ -126,6 +126,13 @@ impl Moment {
             self.topics.push(topic);
         }
 
+        for name in history.before.unsaved_topics.iter().flatten() {
+            if self.topics.iter().all(|topic| topic.name().as_str() != name) {
+                self.other_subjects
+                    .extend([RecordPart::Key, RecordPart::Value].map(|it| it.subject(name)));
+            }
+        }
+
         let time = format_time(self.time_ms);
         if !deleted.is_empty() {
             reporter.warn(&format!(
@@ -297,6 +304,8 @@ impl History {
             configs: configs.cloned().unwrap_or_default(),
             behind_since_ms: if saved.is_deleted || is_cut { None } else { behind.min() },
             groups: self.groups_of(key),
+            lacks_schemas: saved.lacks_schemas
+                || (is_cut && after.is_some_and(|it| it.lacks_schemas)),
             partitions,
         }
     }
@@ -310,6 +319,9 @@ impl History {
         for (name, later) in after.get(key).into_iter().flatten() {
             let group = groups.entry(name.clone()).or_default();
             group.is_share = later.is_share;
+            if group.configs.is_none() {
+                group.configs.clone_from(&later.configs);
+            }
             for (partition, later) in &later.offsets {
                 let earlier = group.offsets.entry(*partition).or_default();
                 if later.0 < earlier.0 {

@@ -16,6 +16,8 @@ pub struct MomentTopic {
     pub(super) replicas: i16,
     pub(super) configs: SavedConfigs,
     pub(super) groups: SavedGroups,
+    /// Whether it has records with schema ids that were saved without the schemas.
+    pub(super) lacks_schemas: bool,
     pub(super) partitions: Vec<MomentPartition>,
     /// The time up to which all partitions are saved, if a later run has left one out.
     pub(super) behind_since_ms: Option<i64>,

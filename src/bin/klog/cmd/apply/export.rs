@@ -2,14 +2,17 @@
 
 use std::io::{self, Write as _};
 
+use klog::client::Topics;
+use klog::internal::records::text::list_of;
 use klog::internal::resources::Resources;
+use klog::internal::tools::admin::hidden_topics::hidden_topics;
 use klog::internal::tools::apply::{Kind, Selection, export};
 
 use super::KindArgs;
 use crate::args::patterns;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
-use crate::error::Failure;
+use crate::error::{Code, Failure};
 use crate::output;
 use crate::session::{self, Session};
 
@@ -51,7 +54,10 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
         };
         read.map_err(|error| out.cannot_read(*kind, error))?;
     }
-    if let Some(pattern) = selection.unmatched().next() {
+    let hidden = find_hidden(session, &args)?;
+    if hidden.is_none()
+        && let Some(pattern) = selection.unmatched().next()
+    {
         return Err(Failure::usage(format!("nothing matches '{pattern}'"))
             .hint("a pattern must match a whole name, as 'shop-.*' does")
             .into());
@@ -59,9 +65,35 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
 
     file.sasl = (file.users.is_some() || file.acls.is_some()).then_some("SCRAM-SHA-512");
     if out.json {
-        return Ok(out.print_json(&file)?);
+        out.print_json(&file)?;
+    } else {
+        output::ignore_broken_pipe(io::stdout().write_all(file.to_yaml().as_bytes()))?;
     }
-    Ok(output::ignore_broken_pipe(io::stdout().write_all(file.to_yaml().as_bytes()))?)
+    hidden.map_or(Ok(()), |failure| Err(failure.into()))
+}
+
+/// Returns a failure if the export lacks topics that the user may not describe. Pruning with such a
+/// file would delete them.
+fn find_hidden(session: &Session, args: &ExportArgs) -> anyhow::Result<Option<Failure>> {
+    if args.kinds.without.contains(&Kind::Topics) {
+        return Ok(None);
+    }
+    let patterns = patterns(&args.pattern)?;
+    let cluster = session.block_on(session.client.metadata(Topics::All))?;
+    let mut hidden = session.block_on(hidden_topics(&session.client, &cluster))?;
+    hidden.retain(|name| {
+        let name = name.as_str();
+        let is_selected = patterns.is_empty() || patterns.iter().any(|(_, it)| it.is_match(name));
+        // Brokers and registries name their own topics like this.
+        is_selected && !name.starts_with('_')
+    });
+    if hidden.is_empty() {
+        return Ok(None);
+    }
+    let message =
+        format!("the export lacks topics that you may not describe: {}", list_of(&hidden));
+    let hint = "select other topics with a pattern, or leave all out with --without topics";
+    Ok(Some(Failure::failed(Code::TopicHidden, message).hint(hint)))
 }
 
 fn read_schemas(

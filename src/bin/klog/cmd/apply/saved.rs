@@ -63,6 +63,12 @@ pub fn declared(exports: &Exports, kinds: &[Kind]) -> Result<Declared, Failure> 
     Ok(declared)
 }
 
+/// Returns the saved configs of each group.
+pub fn group_configs(exports: &Exports) -> BTreeMap<String, BTreeMap<String, String>> {
+    let saved = declared(exports, &[Kind::GroupConfigs]).ok();
+    saved.and_then(|declared| declared.group_configs).unwrap_or_default()
+}
+
 /// Returns the saved users, without those that the cluster is known to have.
 pub fn missing_users(exports: &Exports, session: Option<&Session>) -> Vec<String> {
     let saved = declared(exports, &[Kind::Users]).ok().and_then(|declared| declared.users);

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::claims::Claim;
 use super::{PartitionTarget, Progress, Restore, RestoreSummary};
 use crate::client::{CommittedOffset, concurrently};
+use crate::tools::ToolError;
 use crate::tools::backup::format::offset;
 use crate::tools::backup::groups::{Offsets, commit_offsets, fetch_offsets, is_selected};
-use crate::tools::{ToolError, ToolErrorKind};
 
 /// The translated offsets of one group that no earlier run has committed.
 #[derive(Default)]
@@ -39,13 +39,6 @@ impl Restore<'_> {
                         progress.job.put(key, Some(value))?;
                     }
                 }
-                // Its members read the originals, and go on with them.
-                Err(error)
-                    if matches!(error.kind, ToolErrorKind::GroupActive)
-                        && !self.params.prefix.is_empty() =>
-                {
-                    self.reporter.warn(&error.message);
-                }
                 Err(error) => summary.errors.push(error),
             }
         }
@@ -59,6 +52,13 @@ impl Restore<'_> {
         Ok(())
     }
 
+    /// With a prefix, the groups go on with the originals. Offsets in the copies would be a lag that
+    /// never shrinks.
+    pub(super) fn selects_group(&self, group: &str) -> bool {
+        let patterns = &self.params.groups;
+        is_selected(patterns, group) && (self.params.prefix.is_empty() || !patterns.is_empty())
+    }
+
     fn group_updates(
         &self,
         targets: &[PartitionTarget],
@@ -70,9 +70,7 @@ impl Restore<'_> {
             let token = &claims[target.topic_index].token;
             let contents = self.partition(target).contents.as_ref();
             let groups = &self.moment.topics[target.topic_index].groups;
-            for (group, saved) in
-                groups.iter().filter(|(group, _)| is_selected(&self.params.groups, group))
-            {
+            for (group, saved) in groups.iter().filter(|(group, _)| self.selects_group(group)) {
                 let partition = target.tp.partition.get().unsigned_abs();
                 let Some((source, metadata)) = saved.offsets.get(&partition) else { continue };
                 let count =

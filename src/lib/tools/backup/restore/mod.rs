@@ -5,12 +5,14 @@
 //! offsets say how far it has come. The progress store says which topics are its own.
 
 mod claims;
+mod group_configs;
 mod groups;
 mod records;
 mod resume;
+mod subjects;
 mod topics;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use regex::Regex;
@@ -19,13 +21,13 @@ use super::moment::Moment;
 use super::schemas;
 use super::selected::MomentTopic;
 use super::verify::Depth;
-use crate::client::ClientError;
+use crate::client::{ClientError, Topics};
 use crate::records::error::Context as _;
 use crate::registry::RegistryClient;
 use crate::registry::archive::{Destination, NewIds};
-use crate::tools::admin::state_topics::SCHEMAS_TOPIC;
 use crate::tools::admin::topic_config::Configs;
 use crate::tools::write::job::{Entries, Guarantee, Job, JobParams, ProgressStore, is_fenced};
+use crate::tools::write::restored::{RESTORE_ID_PREFIX, mark_restored};
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{TopicName, TopicPartition};
 
@@ -42,8 +44,13 @@ pub struct RestoreParams<'a> {
     pub replicas: Option<i16>,
     /// The overrides that the user has chosen for all topics.
     pub configs: Configs,
-    /// Selects the groups. Each pattern is paired with its original text. No pattern selects all.
+    /// Selects the groups. Each pattern is paired with its original text. No pattern selects all,
+    /// or none if there is a prefix.
     pub groups: Vec<(String, Regex)>,
+    /// The configs of the groups that were saved without theirs, as by release 0.3.0.
+    pub group_configs: BTreeMap<String, Configs>,
+    /// Whether the user has named the topics, and so wants only their subjects.
+    pub names_topics: bool,
     /// Whether to leave the cluster's schemas, and the ids in the records, as they are.
     pub keeps_schema_ids: bool,
     /// Without it, the schemas go to the cluster's `_schemas`.
@@ -63,7 +70,7 @@ pub struct RestoreSummary {
     pub bytes: u64,
     /// The number of groups whose offsets it has set.
     pub groups: usize,
-    /// One error for each group whose offsets it could not set.
+    /// One error for each group whose offsets or configs it could not set.
     pub errors: Vec<ToolError>,
 }
 
@@ -111,9 +118,13 @@ impl<'a> Restore<'a> {
         if params.progress_topic.is_some_and(|topic| names.contains(topic)) {
             return Err(ToolError::invalid("--progress-topic needs a topic of its own"));
         }
+        if params.names_topics {
+            subjects::select_own_subjects(&mut moment);
+        }
         moment.verify(Depth::Batches)?;
         let mut restore = Restore { moment, to, params, names, reporter };
         restore.find_claims(&restore.store().peek(to, reporter)?)?;
+        restore.check_schema_ids()?;
         restore.moment.report_deleted_records(reporter);
         Ok(restore)
     }
@@ -155,6 +166,7 @@ impl<'a> Restore<'a> {
         let new_ids = self.restore_schemas(&mut progress)?;
         let claims = self.prepare_topics(claims)?;
         let mut targets = self.store_claims(&claims, &mut progress)?;
+        self.mark_restored(&targets, &mut progress)?;
         let totals = self.write_records(&mut targets, &new_ids, &mut progress, on_progress)?;
         if cancellation.is_cancelled() {
             let message = "interrupted before the end of the backup: the restore is incomplete";
@@ -166,18 +178,41 @@ impl<'a> Restore<'a> {
             bytes: totals.bytes,
             ..RestoreSummary::default()
         };
+        summary.errors = self.restore_group_configs();
         self.restore_groups(&targets, &claims, &mut progress, &mut summary)?;
         progress.job.commit()?;
         progress.job.close()?;
         Ok(summary)
     }
 
+    /// Tells other jobs about the records before they arrive.
+    fn mark_restored(
+        &self,
+        targets: &[PartitionTarget],
+        progress: &mut Progress<'_>,
+    ) -> Result<(), ToolError> {
+        let cluster = self.to.wait(self.to.client.metadata(Topics::Named(&self.names)))?;
+        let end = |it: &PartitionTarget| {
+            it.base.saturating_add_unsigned(self.partition(it).records_count())
+        };
+        for partitions in targets.chunk_by(|one, next| one.topic_index == next.topic_index) {
+            let name = &partitions[0].tp.topic;
+            let topic = match cluster.topics.get(name) {
+                Some(topic) => topic.clone(),
+                // This broker has not heard of the new topic yet.
+                None => self.to.wait(self.to.client.wait_for_topic(name, partitions.len()))?,
+            };
+            let ends = partitions.iter().map(end).collect();
+            mark_restored(&mut progress.job, &progress.entries, &topic, ends)?;
+        }
+        progress.job.commit()
+    }
+
     fn restore_schemas(&self, progress: &mut Progress<'_>) -> Result<NewIds, ToolError> {
         let Moment { schemas, topics, other_subjects, .. } = &self.moment;
         let used = topics.iter().flat_map(MomentTopic::contents).flat_map(|it| &it.schema_ids);
         let saved = schemas.without(other_subjects, &BTreeSet::from_iter(used.copied()));
-        let has_topic = self.names.iter().any(|name| name.as_str() == SCHEMAS_TOPIC);
-        if self.params.keeps_schema_ids || has_topic || saved.subjects().next().is_none() {
+        if !self.restores_schemas() || saved.subjects().next().is_none() {
             return Ok(NewIds::new());
         }
 
@@ -186,8 +221,12 @@ impl<'a> Restore<'a> {
         progress.job.commit()?;
         let RestoreParams { registry, prefix, .. } = self.params;
         let restored = schemas::fetch(self.to, registry, self.reporter).and_then(|existing| {
-            let to =
-                Destination { existing: &existing, is_beside: !prefix.is_empty(), was_interrupted };
+            let to = Destination {
+                existing: &existing,
+                is_beside: !prefix.is_empty(),
+                foreign_subjects: other_subjects,
+                was_interrupted,
+            };
             schemas::restore(&saved, (self.to, registry), &to, self.reporter)
         });
         let new_ids = restored.context("cannot restore the schemas")?;
@@ -202,8 +241,10 @@ impl<'a> Restore<'a> {
 
     /// Stored progress depends on the id.
     fn store(&self) -> ProgressStore {
-        let id =
-            format!("klog-restore-{}-{}", self.moment.directory.manifest.id, self.params.prefix);
+        let id = format!(
+            "{RESTORE_ID_PREFIX}{}-{}",
+            self.moment.directory.manifest.id, self.params.prefix
+        );
         ProgressStore::new(id.trim_end_matches('-'), self.params.progress_topic)
     }
 }

@@ -7,7 +7,8 @@ use crate::records::time::now_ms;
 use crate::tools::ToolError;
 use crate::tools::admin::retention::{RETENTION_BYTES, RETENTION_MS, compacts, limit};
 use crate::tools::admin::topic_config::{
-    CLEANUP_POLICY, Configs, affects_retention, effective, effective_after, overrides, values_equal,
+    CLEANUP_POLICY, Configs, affects_retention, effective, effective_after, is_lower_limit,
+    overrides, value_in, values_equal,
 };
 use crate::tools::backup::selected::MomentTopic;
 use crate::tools::copy::partitions_of;
@@ -90,7 +91,7 @@ impl Restore<'_> {
     }
 
     /// Gives an existing topic the saved configs, instead of those that an `earlier` run has given it.
-    /// A consumer may have had it created with the defaults.
+    /// A consumer may have had it created with the defaults. Its own higher limits stay.
     async fn adopt(
         &self,
         creator: &TopicCreator<'_>,
@@ -102,6 +103,16 @@ impl Restore<'_> {
         let own = overrides(&entries);
         let mut wanted = spec.new.configs.clone();
         wanted.extend(spec.chosen.clone());
+        for name in [RETENTION_MS, RETENTION_BYTES, MESSAGE_BYTES] {
+            // Somebody has chosen to keep more, and the saved records do not need less.
+            let saved = wanted.get(name).map(String::as_str).or(value_in(&spec.sources, name));
+            if let Some(own) = own.get(name).filter(|own| earlier.get(name) != Some(*own))
+                && saved.is_some_and(|saved| !is_lower_limit(own, saved))
+                && !spec.chosen.contains_key(name)
+            {
+                wanted.insert(name.to_owned(), own.clone());
+            }
+        }
         let mut changes = ConfigChanges::new();
         for name in own.keys().filter(|name| !wanted.contains_key(*name)) {
             if earlier.contains_key(name)

@@ -3,7 +3,9 @@
 //! A run fetches the groups, then the end offsets, then the schemas. So no group is past the end of
 //! its saved records, and no saved record lacks its schema.
 
+mod monitor;
 mod records;
+mod schema_ids;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +24,7 @@ use crate::records::time::now_ms;
 use crate::registry::RegistryClient;
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicName, TopicPartition};
+use schema_ids::SchemaOutcome;
 
 const GAP_HINT: &str = "the backup is otherwise complete; run it more often, or use --follow";
 
@@ -35,8 +38,12 @@ pub struct BackupParams<'a> {
     pub saves_schemas: bool,
     /// Without it, the schemas come from the cluster's `_schemas`.
     pub registry: Option<&'a RegistryClient>,
-    /// How long to wait for open transactions. Without it, the next run saves what they hide.
-    pub timeout: Option<Duration>,
+    /// Whether to save the configs of the groups.
+    pub saves_group_configs: bool,
+    /// For how long an open transaction may hide records.
+    pub timeout: Duration,
+    /// Whether a run leaves such records to the next one, instead of waiting for them.
+    pub follows: bool,
 }
 
 /// The result of [`Backup::run`].
@@ -65,6 +72,8 @@ pub struct Backup<'a> {
     committed: Option<State>,
     /// The losses of the incomplete runs at the end.
     unreported: Vec<String>,
+    /// The offset at which an open transaction has held back each partition, and since when.
+    held_since: BTreeMap<TopicPartition, (Offset, Instant)>,
     reporter: &'a dyn Reporter,
 }
 
@@ -91,6 +100,9 @@ struct Saver<'b, 'a> {
     tombstones: Vec<SegmentWriter>,
     /// The losses since the last commit.
     losses: Vec<String>,
+    schemas: SchemaOutcome,
+    /// The partitions whose first new batch has been searched for schema ids.
+    sampled: BTreeSet<TopicPartition>,
     summary: RunSummary,
     cancellation: Option<&'b CancellationToken>,
 }
@@ -104,7 +116,15 @@ impl<'a> Backup<'a> {
         reporter: &'a dyn Reporter,
     ) -> Result<Backup<'a>, ToolError> {
         let writer = DirectoryWriter::open(path)?;
-        Ok(Backup { from, params, writer, committed: None, unreported: Vec::new(), reporter })
+        Ok(Backup {
+            from,
+            params,
+            writer,
+            committed: None,
+            unreported: Vec::new(),
+            held_since: BTreeMap::new(),
+            reporter,
+        })
     }
 
     /// Returns whether an earlier run has saved a topic with this name.
@@ -141,6 +161,8 @@ impl<'a> Backup<'a> {
             files: BTreeMap::new(),
             tombstones: Vec::new(),
             losses: Vec::new(),
+            schemas: SchemaOutcome::LeftOut,
+            sampled: BTreeSet::new(),
             summary: RunSummary::default(),
             cancellation,
         };
@@ -206,12 +228,16 @@ impl Saver<'_, '_> {
         let from = self.backup.from;
         let mut groups =
             from.wait(FetchedGroups::fetch(from.client, &self.backup.params.groups))?;
+        if self.backup.params.saves_group_configs {
+            from.wait(groups.add_configs(from.client, topics));
+        }
         let logs = self.fetch_ends(topics)?;
         self.time_ms = now_ms().max(self.manifest().time_ms + 1);
         self.update_topics(cluster, topics, &logs)?;
         self.update_configs()?;
         self.update_groups(&mut groups);
         self.update_schemas();
+        self.publish_positions();
 
         let saved = self.save_records(cluster, on_progress).and_then(|()| self.save_tombstones());
         self.summary.is_complete = match saved {
@@ -219,6 +245,7 @@ impl Saver<'_, '_> {
             Err(error) if matches!(error.kind, ToolErrorKind::Cancelled) => false,
             Err(error) => return Err(error),
         };
+        self.report_lacking_schemas();
         self.commit(self.summary.is_complete)
     }
 
@@ -230,8 +257,7 @@ impl Saver<'_, '_> {
             names.extend(saved.keys().cloned());
         }
         for (text, pattern) in &self.backup.params.groups {
-            if self.backup.params.timeout.is_some() && !names.iter().any(|it| pattern.is_match(it))
-            {
+            if !self.backup.params.follows && !names.iter().any(|it| pattern.is_match(it)) {
                 let warning = format!("no group with offsets in these topics matches '{text}'");
                 self.backup.reporter.warn(&warning);
             }
@@ -246,7 +272,15 @@ impl Saver<'_, '_> {
             return;
         }
         match schemas::fetch(*from, params.registry, *reporter) {
-            Ok(archive) => self.state.schemas.get_or_insert_default().update(archive),
+            Ok(archive) => {
+                let is_empty = archive.subjects().next().is_none();
+                self.schemas =
+                    if is_empty { SchemaOutcome::NoneFound } else { SchemaOutcome::Saved };
+                // A run that is not told of the registry cannot know that its schemas are gone.
+                if !is_empty || params.registry.is_some() {
+                    self.state.schemas.get_or_insert_default().update(archive);
+                }
+            }
             Err(error) => self.summary.errors.push(
                 error
                     .context("cannot save the schemas")
@@ -285,9 +319,13 @@ impl Saver<'_, '_> {
         self.backup.writer.commit(manifest, has_file.then_some((run, partial)))?;
         self.committed.clone_from(&self.state);
         if let Some(status) = self.backup.reporter.status() {
-            status.on_commit();
+            // An alert on the age of the last commit must fire while something is not saved.
+            if self.summary.errors.is_empty() {
+                status.on_commit();
+            }
             status.losses.add(losses_count);
         }
+        self.publish_positions();
         Ok(())
     }
 

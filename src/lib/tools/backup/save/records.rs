@@ -96,6 +96,7 @@ impl Saver<'_, '_> {
             return Ok(());
         }
 
+        self.sample_schema_ids(fetched, end)?;
         let mut batches = Vec::new();
         for batch in fetched.stored_batches() {
             let batch = batch?;

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::Saver;
+use super::{BackupParams, Saver};
 use crate::client::{Cluster, ErrorCode, Isolation, TopicInfo, Topics, concurrently};
 use crate::records::time::format_time;
+use crate::tools::admin::hidden_topics::hidden_topics;
+use crate::tools::admin::state_topics::SCHEMAS_TOPIC;
 use crate::tools::admin::topic_config::DESCRIBE_TIMEOUT;
 use crate::tools::backup::format::{SavedConfigs, SavedPartition, SavedTopic, TopicKey};
 use crate::tools::copy::partitions_of;
@@ -23,7 +25,8 @@ impl Saver<'_, '_> {
         let mut logs = from.watermarks_at(&tps, Isolation::ReadCommitted)?;
         let mut failed = std::mem::take(&mut logs.failed);
         let mut hidden = BTreeSet::new();
-        if let Some(timeout) = self.backup.params.timeout {
+        let BackupParams { timeout, follows, .. } = self.backup.params;
+        if !follows {
             let tps = Vec::from_iter(logs.partitions().cloned());
             let wait = wait_until_readable(from.client, &tps, None, timeout, self.backup.reporter);
             for (topic, error) in from.wait(wait)? {
@@ -44,10 +47,12 @@ impl Saver<'_, '_> {
         let written = from.watermarks(&tps)?;
         let is_held_back = |tp: &TopicPartition| {
             let end = |logs: &Watermarks| logs.of(tp).map(|(_, end)| end);
-            end(&logs) < end(&written)
-                && (hidden.contains(&tp.topic) || self.backup.params.timeout.is_none())
+            end(&logs) < end(&written) && (hidden.contains(&tp.topic) || follows)
         };
         self.held_back = tps.into_iter().filter(is_held_back).collect();
+        if follows {
+            self.find_hanging(&logs, &written);
+        }
         Ok(logs)
     }
 
@@ -67,7 +72,9 @@ impl Saver<'_, '_> {
             self.update_topic(topic, logs, truncated.contains(&topic.name));
         }
         self.update_moving_replicas(topics);
-        let unsaved = cluster.topics.keys().filter(|name| self.state.latest(name).is_none());
+        let hidden = self.report_hidden(cluster)?;
+        let existing = cluster.topics.keys().chain(&hidden);
+        let unsaved = existing.filter(|name| self.state.latest(name).is_none());
         self.state.unsaved_topics = Some(unsaved.map(TopicName::to_string).collect());
         Ok(())
     }
@@ -92,6 +99,21 @@ impl Saver<'_, '_> {
         }
     }
 
+    /// Returns the topics that the user may not describe, and adds an error for each that is wanted.
+    /// [`Self::mark_deleted`] has done that for those that an earlier run has saved.
+    fn report_hidden(&mut self, cluster: &Cluster) -> Result<Vec<TopicName>, ToolError> {
+        let from = self.backup.from;
+        let hidden = from.wait(hidden_topics(from.client, cluster))?;
+        for name in &hidden {
+            let is_saved = self.state.latest(name).is_some_and(|(_, topic)| !topic.is_deleted);
+            let has_state = name.as_str().starts_with("__") || name.as_str() == SCHEMAS_TOPIC;
+            if !is_saved && !has_state && (self.backup.params.is_selected)(name.as_str()) {
+                self.summary.errors.push(hidden_error(name, ErrorCode::TopicAuthorizationFailed));
+            }
+        }
+        Ok(hidden)
+    }
+
     /// Marks the topics that the cluster no longer has. An ACL can hide a topic too.
     fn mark_deleted(&mut self, cluster: &Cluster) -> Result<(), ToolError> {
         let live = self.state.topics.iter().filter(|(_, topic)| !topic.is_deleted);
@@ -108,9 +130,7 @@ impl Saver<'_, '_> {
             match found.failed.get(key.name.as_str()) {
                 Some(ErrorCode::UnknownTopicOrPartition) => self.end_generation(&key, "deleted"),
                 Some(code) if (self.backup.params.is_selected)(key.name.as_str()) => {
-                    let message = format!("cannot save topic '{}': {}", key.name, code.name());
-                    let error = ToolError::new(ToolErrorKind::TopicHidden, message);
-                    self.summary.errors.push(error.hint("to leave it out, use --exclude"));
+                    self.summary.errors.push(hidden_error(&key.name, *code));
                 }
                 Some(_) | None => {}
             }
@@ -240,6 +260,11 @@ impl Saver<'_, '_> {
         }
         Ok(())
     }
+}
+
+fn hidden_error(name: &TopicName, code: ErrorCode) -> ToolError {
+    let message = format!("cannot save topic '{name}': {}", code.name());
+    ToolError::new(ToolErrorKind::TopicHidden, message).hint("to leave it out, use --exclude")
 }
 
 fn is_recreated(saved: &SavedTopic, topic: &TopicInfo) -> bool {

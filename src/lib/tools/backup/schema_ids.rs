@@ -1,0 +1,49 @@
+//! Tells from a few records whether a topic has schema ids.
+
+use std::ops::ControlFlow;
+
+use crate::client::{ConsumerRecord, Header};
+use crate::registry::serdes::RecordPart;
+use crate::tools::write::target::{id_header, schema_id};
+
+const SAMPLE_RECORDS: usize = 16;
+/// Other binary data may start with 0 too, but no registry has millions of ids.
+const ID_MAX: i32 = 1 << 24;
+
+/// Counts the keys and the values of some records, by [`RecordPart`].
+#[derive(Default)]
+pub(super) struct IdSample {
+    records_count: usize,
+    counts: [usize; 2],
+    ids_counts: [usize; 2],
+}
+
+impl IdSample {
+    /// Returns `Break` once the sample is complete.
+    pub fn add(&mut self, record: &ConsumerRecord<'_>) -> ControlFlow<()> {
+        let headers: Vec<Header<'_>> = record.headers.collect();
+        for (part, bytes) in [(RecordPart::Key, record.key), (RecordPart::Value, record.value)] {
+            let Some(bytes) = bytes else { continue };
+            let has_id = id_header(&headers, part).is_some() || starts_with_id(bytes, part);
+            self.counts[part as usize] += 1;
+            self.ids_counts[part as usize] += usize::from(has_id);
+        }
+        self.records_count += 1;
+        if self.records_count < SAMPLE_RECORDS {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    }
+
+    /// Goes by the majority, because some binary records look as if they had an id.
+    pub fn has_ids(&self) -> bool {
+        self.ids_counts.iter().zip(self.counts).any(|(ids_count, count)| ids_count * 2 > count)
+    }
+}
+
+fn starts_with_id(bytes: &[u8], part: RecordPart) -> bool {
+    // Many keys are 64-bit numbers. If a topic's keys have schemas, its values have them too.
+    let may_be_number = part == RecordPart::Key && bytes.len() == size_of::<i64>();
+    !may_be_number && schema_id(Some(bytes), None).is_some_and(|id| id < ID_MAX)
+}
