@@ -146,7 +146,7 @@ pub struct Hidden {
 }
 
 impl Hidden {
-    fn error(&self, timeout: Duration) -> ToolError {
+    pub(super) fn error(&self, timeout: Duration) -> ToolError {
         let topic = &self.tp.topic;
         let message = format!("timed out after {} s: {self}", timeout.as_secs_f64());
         let command = if self.is_behind_transaction { "txn producers" } else { "topic describe" };
