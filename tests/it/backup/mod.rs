@@ -2,9 +2,11 @@
 
 mod directory;
 mod moments;
+mod omissions;
 mod random;
 mod restores;
 mod schemas;
+mod scope;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

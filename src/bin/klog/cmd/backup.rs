@@ -153,6 +153,7 @@ fn run(args: BackupArgs, ctx: &Context) -> anyhow::Result<()> {
         if saves_schemas { registry::find(ctx, args.registry.registry.as_deref())? } else { None };
     let params = BackupParams {
         is_selected: &|name| selection.has(name),
+        names_topics: selection.names_topics(),
         groups: patterns(&args.selection.groups)?,
         saves_schemas,
         registry: registry.as_ref(),

@@ -18,7 +18,7 @@ pub struct ServiceArgs {
     /// Serve /metrics and /health while running
     ///
     /// Metrics are in Prometheus format. /health fails during an outage, and if records are waiting
-    /// but none was finished for a minute.
+    /// but none was finished for a minute, or after a run of a backup that has left something out.
     #[arg(long, value_name = "HOST:PORT", hide_short_help = true)]
     pub http: Option<String>,
 }

@@ -345,3 +345,44 @@ fn soft_delete(registry: &RegistryClient, subject: &str, number: i32) -> Result<
         deleted => deleted.map(drop),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn archive(schema_type: &str, schema: &str) -> Archive {
+        let mut archive = Archive::default();
+        let value = json!({ "id": 1, "schemaType": schema_type, "schema": schema }).to_string();
+        let key = RecordKey::Schema("s".to_owned(), 1).encode();
+        archive.apply(key.as_bytes(), Some(value.as_bytes()));
+        archive
+    }
+
+    #[test]
+    fn a_respelled_schema_is_the_saved_one() {
+        let avro = r#"{"type":"record","name":"R","fields":[{"name":"debit","type":"int"}]}"#;
+        let sorted =
+            r#"{"fields": [{"name": "debit", "type": "int"}], "name": "R", "type": "record"}"#;
+        let proto = "syntax = \"proto3\"; message R { int32 debit = 1; }";
+        let indented = "syntax = \"proto3\";\n\nmessage R {\n  int32 debit = 1;\n}\n";
+        let json = r#"{"type":"object","required":["debit"]}"#;
+        let spaced = r#"{"required": ["debit"], "type": "object"}"#;
+        for (schema_type, saved, respelled) in
+            [("AVRO", avro, sorted), ("PROTOBUF", proto, indented), ("JSON", json, spaced)]
+        {
+            let saved = archive(schema_type, saved);
+            let other = respelled.replace("debit", "credit");
+            for (text, home) in [(respelled, "s"), (other.as_str(), "s-restored")] {
+                let existing = archive(schema_type, text);
+                let to = Destination {
+                    existing: &existing,
+                    is_beside: false,
+                    foreign_subjects: &BTreeSet::new(),
+                    was_interrupted: false,
+                };
+                assert_eq!(saved.home("s", &to), home, "{text}");
+                assert_eq!(saved.conflict(&existing).is_some(), home != "s", "{text}");
+            }
+        }
+    }
+}

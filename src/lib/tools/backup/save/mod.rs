@@ -19,7 +19,7 @@ use super::format::{Manifest, Run, SavedPartition, State, TopicKey};
 use super::groups::FetchedGroups;
 use super::schemas;
 use super::segment::SegmentWriter;
-use crate::client::{ClientError, Cluster, TopicInfo};
+use crate::client::{ClientError, Cluster, ErrorCode, TopicInfo};
 use crate::records::time::now_ms;
 use crate::registry::RegistryClient;
 use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKind};
@@ -32,6 +32,8 @@ const GAP_HINT: &str = "the backup is otherwise complete; run it more often, or 
 pub struct BackupParams<'a> {
     /// Returns whether a topic is wanted, even if the cluster does not list it.
     pub is_selected: &'a dyn Fn(&str) -> bool,
+    /// Whether the user has named the topics, and so needs only their schemas.
+    pub names_topics: bool,
     /// Selects the groups. Each pattern is paired with its original text. No pattern selects all.
     pub groups: Vec<(String, Regex)>,
     /// Whether to save the schemas.
@@ -280,6 +282,14 @@ impl Saver<'_, '_> {
                 if !is_empty || params.registry.is_some() {
                     self.state.schemas.get_or_insert_default().update(archive);
                 }
+            }
+            // The brokers deny a missing `_schemas` too. The records show whether it is needed.
+            Err(error)
+                if params.names_topics
+                    && error.client_error().and_then(ClientError::code)
+                        == Some(ErrorCode::TopicAuthorizationFailed) =>
+            {
+                self.schemas = SchemaOutcome::NoneFound;
             }
             Err(error) => self.summary.errors.push(
                 error
