@@ -42,9 +42,10 @@ pub(super) fn compile<'s>(term: &Term<'s>, substitutes: &'s Substitutes) -> Comp
         functions: Vec::new(),
         prelude: Vec::new(),
         stack: StackBase::here(),
+        prints: false,
     };
     let main = compiler.term(term)?;
-    Ok(Program { main, functions: compiler.functions })
+    Ok(Program { main, functions: compiler.functions, prints: compiler.prints })
 }
 
 struct Compiler<'s> {
@@ -54,6 +55,7 @@ struct Compiler<'s> {
     /// The functions of the prelude that are in use.
     prelude: Vec<Function<'s>>,
     stack: StackBase,
+    prints: bool,
 }
 
 /// Each name except that of a function has a binding at run time.
@@ -367,7 +369,10 @@ impl<'s> Compiler<'s> {
             Some((_, distance)) => return Ok(Kind::Parameter(distance).into()),
             None => match self.prelude_function(wanted, terms.len())? {
                 Some(function) => (function.index, self.bindings_from(0)),
-                None => return primitive(wanted, arguments),
+                None => {
+                    self.prints |= matches!(wanted, "debug" | "stderr");
+                    return primitive(wanted, arguments);
+                }
             },
         };
         let is_single = self.functions[function].is_single;

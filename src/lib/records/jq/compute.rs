@@ -6,7 +6,7 @@ use jaq_core::ops::Math;
 
 use super::builtins::hmac;
 use super::eval::{Env, Evaluator, is_single, variable};
-use super::expr::{Assignment, Binder, Computation, Expr, PatternSource};
+use super::expr::{Assignment, Binder, Computation, Expr, Kind, PatternSource};
 use super::headers;
 use super::interrupt::Steps;
 use super::masks;

@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::number::Number;
 use super::operators::equals;
 use super::value::exception::{Exception, Outcome};
-use super::value::{Object, Value};
+use super::value::{Assigned, Object, Value};
 use super::write::{self, Style};
 use crate::records::record::RecordView;
 
@@ -54,43 +54,36 @@ impl EditedRecord {
                 &[result],
             ));
         };
-        let mut key = Field::default();
-        let mut value = Field::default();
-        let mut headers = Vec::new();
-        let mut timestamp = None;
-        for (name, member) in object.members().iter() {
-            let member = member.clone();
-            match &**name {
-                "key" => key.plain = Some(member),
-                "key_b64" => key.base64 = Some(member),
-                "value" => value.plain = Some(member),
-                "value_b64" => value.base64 = Some(member),
-                "headers" => headers = headers_of(&member)?,
-                "timestamp" => timestamp = changed_timestamp(&member, record)?,
-                other => check_unchanged(input.get(other)?, &Value::String(name.clone()), &member)?,
+        let Changes { key, value, mut headers, timestamp } = match object {
+            Object::Lazy(..) if result.is_record() => Changes::default(),
+            Object::Assigned(assigned) => Changes::of_assigned(assigned, result, record)?,
+            Object::Lazy(..) | Object::Parsed(_) | Object::Built(_) => {
+                Changes::of_whole(object, result.is_record(), input, record)?
+            }
+        };
+        if let Some(new) = &headers {
+            let old = record.headers.iter().map(|header| (header.name, header.value));
+            if old.eq(new.iter().map(|(name, value)| (&name[..], value.as_deref()))) {
+                headers = None;
             }
         }
-        if key.is_absent() && value.is_absent() && !result.is_record() {
-            return Err(Exception::fatal(
-                "the result has neither key nor value; assign to .value instead",
-                &[],
-            ));
-        }
-        let old_headers = record.headers.iter().map(|header| (header.name, header.value));
-        let is_same =
-            old_headers.eq(headers.iter().map(|(name, value)| (&name[..], value.as_deref())));
-        let value = match record.value {
-            Some(_) => value.edit()?.relative_to(record.value, || input.get("value")),
+        let value = match (value, record.value) {
+            (Some(value), Some(_)) => {
+                value.edit()?.relative_to(record.value, || input.get("value"))
+            }
+            _ => Edit::Unchanged,
+        };
+        let key = match key {
+            Some(key) => key.edit()?.relative_to(record.key, || input.get("key")),
             None => Edit::Unchanged,
         };
-        let key = key.edit()?.relative_to(record.key, || input.get("key"));
         // As with `.key = .value.id`. With a key made from null, the tombstone would delete nothing.
         let is_made_from_null = takes_key_from_value && key != Edit::Unchanged;
         if record.value.is_none() && (key == Edit::Null || is_made_from_null) {
             let template = "a tombstone would lose its key; to drop it, add select(.value != null)";
             return Err(Exception::fatal(template, &[]));
         }
-        Ok(EditedRecord { key, value, headers: (!is_same).then_some(headers), timestamp })
+        Ok(EditedRecord { key, value, headers, timestamp })
     }
 
     /// Returns about how many bytes the edited copy of `record` takes.
@@ -139,6 +132,70 @@ impl Edit {
             Edit::Text(text) => Some(text.into_bytes()),
             Edit::Json(bytes) | Edit::Bytes(bytes) => Some(bytes),
         }
+    }
+}
+
+/// The members of a result. Those that the expression cannot have changed are `None`.
+#[derive(Default)]
+struct Changes<'a> {
+    key: Option<Field<'a>>,
+    value: Option<Field<'a>>,
+    headers: Option<Vec<Header>>,
+    timestamp: Option<i64>,
+}
+
+impl<'a> Changes<'a> {
+    /// Reads only what was assigned. `result` is the value that holds it.
+    fn of_assigned(
+        assigned: &Assigned<'a>,
+        result: &Value<'a>,
+        record: &RecordView<'_>,
+    ) -> Outcome<'a, Changes<'a>> {
+        let mut changes = Changes::default();
+        for (name, member) in assigned.iter() {
+            let field =
+                |base64| Field { plain: Some(member.clone()), base64: result.member(base64) };
+            match name {
+                "key" => changes.key = Some(field("key_b64")),
+                "value" => changes.value = Some(field("value_b64")),
+                "headers" => changes.headers = Some(headers_of(member)?),
+                "timestamp" => changes.timestamp = changed_timestamp(member, record)?,
+                _ => unreachable!("an assignment to another member builds the whole object"),
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Reads each member of an object that the expression has built.
+    fn of_whole(
+        object: &Object<'a>,
+        is_record: bool,
+        input: &Object<'a>,
+        record: &RecordView<'_>,
+    ) -> Outcome<'a, Changes<'a>> {
+        let mut key = Field::default();
+        let mut value = Field::default();
+        let mut headers = Vec::new();
+        let mut timestamp = None;
+        for (name, member) in object.members().iter() {
+            let member = member.clone();
+            match &**name {
+                "key" => key.plain = Some(member),
+                "key_b64" => key.base64 = Some(member),
+                "value" => value.plain = Some(member),
+                "value_b64" => value.base64 = Some(member),
+                "headers" => headers = headers_of(&member)?,
+                "timestamp" => timestamp = changed_timestamp(&member, record)?,
+                other => check_unchanged(input.get(other)?, &Value::String(name.clone()), &member)?,
+            }
+        }
+        if key.is_absent() && value.is_absent() && !is_record {
+            return Err(Exception::fatal(
+                "the result has neither key nor value; assign to .value instead",
+                &[],
+            ));
+        }
+        Ok(Changes { key: Some(key), value: Some(value), headers: Some(headers), timestamp })
     }
 }
 

@@ -12,6 +12,8 @@ use super::value::{Builtin, Value};
 pub(super) struct Program {
     pub main: Expr,
     pub functions: Vec<Expr>,
+    /// Whether it calls `debug` or `stderr`.
+    pub prints: bool,
 }
 
 pub(super) struct Expr {

@@ -11,11 +11,14 @@ pub(super) fn of<'v, 'a>(value: &'v Value<'a>) -> Option<&'v Items<'a>> {
     }
 }
 
-/// Returns the value of the last header with this name. A header that is not UTF-8 is returned
-/// whole, so that it does not look absent.
+/// Returns the value of the last header with this name.
 pub(super) fn get<'a>(headers: &[Value<'a>], name: &str) -> Option<Value<'a>> {
-    let header = headers.iter().rfind(|header| has_name(header, name))?;
-    Some(header.member("value").unwrap_or_else(|| header.clone()))
+    headers.iter().rfind(|header| has_name(header, name)).map(value_of)
+}
+
+/// A header that is not UTF-8 is returned whole, so that it does not look absent.
+pub(super) fn value_of<'a>(header: &Value<'a>) -> Value<'a> {
+    header.member("value").unwrap_or_else(|| header.clone())
 }
 
 /// Replaces each header with this name, or adds one.

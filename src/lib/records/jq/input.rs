@@ -6,6 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 use super::document::Document;
+use super::headers;
 use super::value::{Guard, Items, LazyObject, Object, Value};
 use crate::records::json;
 use crate::records::jsonl::{self, Embed};
@@ -126,6 +127,12 @@ impl LazyObject for JqInput<'_> {
             }
             _ => return None,
         })
+    }
+
+    fn header(&self, name: &str) -> Option<Value<'_>> {
+        let found = self.record.headers.iter().rfind(|header| header.name == name.as_bytes());
+        let found = found.map(|header| Value::Object(Object::Lazy(header, Guard::default())));
+        Some(found.as_ref().map(headers::value_of).unwrap_or_default())
     }
 }
 

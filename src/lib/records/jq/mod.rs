@@ -218,6 +218,11 @@ impl JqFilter {
         !self.compiled.masked.is_empty() || self.compiled.code.contains("hmac")
     }
 
+    /// Returns whether the expression can write to stderr, where the order of its records shows.
+    pub fn prints(&self) -> bool {
+        self.compiled.program.prints
+    }
+
     /// Returns the check of the expression's names. The caller must show a clone the records.
     pub fn name_check(&self) -> &NameCheck {
         &self.compiled.names

@@ -7,7 +7,7 @@ use super::headers;
 use super::memory::too_large;
 use super::operators::{compare_totally, equals};
 use super::value::exception::{Exception, Outcome};
-use super::value::{DEPTH_MAX, ITEMS_MAX, Items, Members, Object, Value, too_deep};
+use super::value::{Assigned, DEPTH_MAX, ITEMS_MAX, Items, Members, Object, Value, too_deep};
 
 /// `.[key]`. The key of a slice is an object with `start` and `end`.
 pub(super) fn index<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
@@ -51,6 +51,12 @@ pub(super) fn index<'a>(value: &Value<'a>, key: &Value<'a>) -> Outcome<'a> {
 
 /// `.a.b`
 pub(super) fn members<'a>(value: &Value<'a>, names: &'a [String]) -> Outcome<'a> {
+    if let (Value::Object(Object::Lazy(record, _)), [first, name]) = (value, names)
+        && first == "headers"
+        && let Some(header) = record.header(name)
+    {
+        return Ok(header);
+    }
     let mut child;
     let mut parent = value;
     let Some((last, others)) = names.split_last() else { return Ok(value.clone()) };
@@ -129,6 +135,13 @@ fn update<'a>(
         _ => Items::default(),
     };
     let updated: Value<'a> = match (&value, key) {
+        (Value::Object(object), Value::String(name))
+            if let Some((record, slot)) = Assigned::open(object, name) =>
+        {
+            // The members of the copy are then no longer shared.
+            drop(value);
+            record.update(slot, change)?
+        }
         (Value::Object(_) | Value::Null, Value::String(name)) => {
             let mut members = if let Value::Object(object) = value {
                 object.into_members()

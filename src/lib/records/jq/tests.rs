@@ -258,6 +258,42 @@ fn an_edit_changes_each_part_of_a_record() {
 }
 
 #[test]
+fn an_assignment_gives_what_it_gives_on_the_whole_record() {
+    let values: [&[u8]; 5] = [b" {\"a\": 1.0} ", b"null", b"text", b"1e2", b"\xff"];
+    for code in [
+        ".",
+        ".key = .headers.source",
+        ".key = .headers.trace",
+        ".key = .headers.none",
+        ".key = .key | .value = .value | .timestamp = 7 | .headers = .headers",
+        ".key = 1 | .key += 1 | .value = .key",
+        ".value = null | .timestamp = 8",
+        ".value.b = .key | .value.c = .value.b",
+        ".headers.source = 1 | .key = .headers.source",
+        ".key = 1 | del(.key)",
+        ".key = 1 | .partition = 0",
+        ".key = 1 | .value = keys_unsorted",
+        ".timestamp = -1 | .headers = 1",
+        ".value = .value_b64",
+    ] {
+        // Assigning the topic builds the whole object.
+        let whole = format!(".topic = .topic | {code}");
+        for value in values {
+            assert_eq!(edit(code, Some(value)), edit(&whole, Some(value)), "{code} {value:?}");
+            assert_eq!(run(code, value), run(&whole, value), "{code} {value:?}");
+        }
+    }
+}
+
+#[test]
+fn only_a_call_makes_an_expression_print() {
+    for (code, prints) in [("debug(.key)", true), ("stderr", true), (r#".key == "stderr""#, false)]
+    {
+        assert_eq!(filter(code).prints(), prints, "{code}");
+    }
+}
+
+#[test]
 fn a_tombstone_stays_one_and_gets_the_other_edits() {
     for code in [
         ".value.cents = .value.total * 100",

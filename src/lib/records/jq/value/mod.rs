@@ -1,5 +1,6 @@
 //! The values of an expression. They borrow from the record, and are copied when they change.
 
+mod assigned;
 pub(super) mod exception;
 mod parts;
 
@@ -8,6 +9,7 @@ use std::rc::Rc;
 
 use indexmap::IndexMap;
 
+pub(super) use self::assigned::Assigned;
 use self::exception::{Exception, Outcome};
 use super::document::Node;
 use super::memory::{self, Charge};
@@ -55,6 +57,7 @@ pub(super) struct Items<'a> {
 pub(super) enum Object<'a> {
     Parsed(Node<'a>),
     Lazy(&'a dyn LazyObject, Guard),
+    Assigned(Rc<Assigned<'a>>),
     Built(Rc<Members<'a>>),
 }
 
@@ -63,6 +66,10 @@ pub(super) trait LazyObject {
     /// Returns each name that the object can have, in order.
     fn names(&self) -> &'static [&'static str];
     fn member(&self, name: &str) -> Option<Value<'_>>;
+    /// Returns `.headers.NAME` of a record, without building the array.
+    fn header(&self, _name: &str) -> Option<Value<'_>> {
+        None
+    }
 }
 
 /// Whether an object is a record, and which of its members must not be binary when they are used.
@@ -114,6 +121,7 @@ impl<'a> Value<'a> {
     pub fn is_record(&self) -> bool {
         match self {
             Value::Object(Object::Lazy(_, guard)) => guard.is_record,
+            Value::Object(Object::Assigned(_)) => true,
             Value::Object(Object::Built(members)) => members.guard.is_record,
             _ => false,
         }
@@ -139,6 +147,9 @@ impl<'a> Value<'a> {
             | (Value::Object(Object::Parsed(a)), Value::Object(Object::Parsed(b))) => a.is(*b),
             (Value::Array(Array::Built(a)), Value::Array(Array::Built(b))) => Rc::ptr_eq(a, b),
             (Value::Object(Object::Built(a)), Value::Object(Object::Built(b))) => Rc::ptr_eq(a, b),
+            (Value::Object(Object::Assigned(a)), Value::Object(Object::Assigned(b))) => {
+                Rc::ptr_eq(a, b)
+            }
             (Value::Object(Object::Lazy(a, _)), Value::Object(Object::Lazy(b, _))) => {
                 std::ptr::addr_eq(*a, *b)
             }
@@ -207,6 +218,7 @@ impl<'a> Value<'a> {
             Value::Array(Array::Parsed(node)) | Value::Object(Object::Parsed(node)) => node.depth(),
             Value::Array(Array::Built(items)) => items.depth + 1,
             Value::Object(Object::Built(members)) => members.depth + 1,
+            Value::Object(Object::Assigned(record)) => record.depth + 1,
             // The true depth would take parsing. It adds to the limit at most once.
             Value::Object(Object::Lazy(..)) => 1,
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
@@ -315,6 +327,7 @@ impl<'a> Object<'a> {
                     _ => Ok(member),
                 }
             }
+            Object::Assigned(record) => record.get(name),
             Object::Built(members) => {
                 members.require_readable_member(name)?;
                 Ok(members.get(name).cloned())
@@ -346,6 +359,7 @@ impl<'a> Object<'a> {
                 };
                 Rc::new(members)
             }
+            Object::Assigned(record) => Rc::new(record.members()),
             Object::Built(members) => Rc::clone(members),
         }
     }

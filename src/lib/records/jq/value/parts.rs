@@ -8,6 +8,7 @@ impl<'a> Value<'a> {
         match self {
             Value::Object(Object::Parsed(node)) => node.member(name).map(|child| child.value()),
             Value::Object(Object::Lazy(object, _)) => object.member(name),
+            Value::Object(Object::Assigned(record)) => record.member(name),
             Value::Object(Object::Built(members)) => members.get(name).cloned(),
             _ => None,
         }
@@ -52,8 +53,8 @@ impl<'a> Value<'a> {
                     }
                 }
             }
-            Value::Object(Object::Built(members)) => {
-                for (name, value) in members.iter() {
+            Value::Object(object @ (Object::Assigned(_) | Object::Built(_))) => {
+                for (name, value) in object.members().iter() {
                     each(Some(name.clone()), value.clone());
                 }
             }

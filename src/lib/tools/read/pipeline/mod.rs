@@ -144,6 +144,12 @@ impl Pipeline {
         self.selection.needs().max(self.output.needs).max(map)
     }
 
+    /// Returns whether a condition or the map can write to stderr.
+    pub fn prints(&self) -> bool {
+        let map = self.map.iter().map(|map| &map.expression);
+        self.selection.conditions.iter().chain(map).any(|stage| stage.filter.prints())
+    }
+
     /// Returns whether a key, a value or a header may be decoded, apart from internal records.
     pub fn decodes(&self) -> bool {
         self.decodings.apply_to(self.needs())
