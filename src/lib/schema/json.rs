@@ -13,6 +13,9 @@ use crate::types::text::trim_boms;
 /// The deepest nesting of a document or an Avro value.
 pub(super) const DEPTH_MAX: usize = 256;
 
+/// The room for the members of a record, with which few must be moved to a larger list.
+const ROOT_MEMBERS: usize = 16;
+
 pub(super) type Member<'a> = (Cow<'a, str>, Json<'a>);
 
 #[derive(Clone, Debug, PartialEq)]
@@ -27,8 +30,22 @@ pub(super) enum Json<'a> {
 
 impl<'a> Json<'a> {
     pub fn parse(text: &'a str) -> serde_json::Result<Json<'a>> {
-        serde_json::from_str::<IgnoredAny>(text)?;
-        Tokens(text).value(0)
+        Tokens::document(text).or_else(|invalid| {
+            // A syntax error comes first, and `serde_json` says what and where it is.
+            serde_json::from_str::<IgnoredAny>(text)?;
+            Err(match invalid {
+                Invalid::Syntax => serde_json::Error::custom("invalid syntax"),
+                Invalid::String(error) => error,
+                Invalid::TooDeep => {
+                    serde_json::Error::custom(format!("nested more than {DEPTH_MAX} levels deep"))
+                }
+            })
+        })
+    }
+
+    /// Like [`Json::parse`], for text that often is not JSON.
+    pub fn try_parse(text: &'a str) -> Option<Json<'a>> {
+        Tokens::document(text).ok()
     }
 
     pub fn parse_schema(text: &'a str) -> Result<Json<'a>, SchemaError> {
@@ -193,67 +210,179 @@ fn string_len(json: &[u8]) -> usize {
     json.len()
 }
 
-/// The rest of a document whose syntax `serde_json` has checked.
-struct Tokens<'a>(&'a str);
+/// A document, which is checked as it is read.
+struct Tokens<'a> {
+    text: &'a str,
+    at: usize,
+}
+
+enum Invalid {
+    Syntax,
+    String(serde_json::Error),
+    TooDeep,
+}
 
 impl<'a> Tokens<'a> {
-    fn value(&mut self, depth: usize) -> serde_json::Result<Json<'a>> {
+    fn document(text: &'a str) -> Result<Json<'a>, Invalid> {
+        let mut tokens = Tokens { text, at: 0 };
+        let value = tokens.value(0)?;
+        if tokens.peek().is_some() { Err(Invalid::Syntax) } else { Ok(value) }
+    }
+
+    #[inline(always)]
+    fn value(&mut self, depth: usize) -> Result<Json<'a>, Invalid> {
         if depth > DEPTH_MAX {
-            return Err(serde_json::Error::custom(format!(
-                "nested more than {DEPTH_MAX} levels deep"
-            )));
+            return Err(Invalid::TooDeep);
         }
+        match self.peek() {
+            Some(b'"') => self.string().map(Json::String),
+            Some(b'{') => self.object(depth),
+            Some(b'[') => self.array(depth),
+            Some(b'n') => self.word("null", Json::Null),
+            Some(b't') => self.word("true", Json::Bool(true)),
+            Some(b'f') => self.word("false", Json::Bool(false)),
+            _ => self.number().map(Json::Number),
+        }
+    }
 
-        if self.skip('[') {
-            let mut items = Vec::new();
-            while !self.skip(']') {
-                items.push(self.value(depth + 1)?);
+    fn array(&mut self, depth: usize) -> Result<Json<'a>, Invalid> {
+        self.require(b'[')?;
+        let mut items = Vec::new();
+        while !self.skip(b']') {
+            if !items.is_empty() {
+                self.require(b',')?;
             }
-            return Ok(Json::Array(items));
+            items.push(self.value(depth + 1)?);
         }
-        if self.skip('{') {
-            let mut members = Vec::new();
-            while !self.skip('}') {
-                let key = self.string()?;
-                let value = self.value(depth + 1)?;
-                members.push((key, value));
+        Ok(Json::Array(items))
+    }
+
+    fn object(&mut self, depth: usize) -> Result<Json<'a>, Invalid> {
+        self.require(b'{')?;
+        let mut members = Vec::with_capacity(if depth == 0 { ROOT_MEMBERS } else { 0 });
+        while !self.skip(b'}') {
+            if !members.is_empty() {
+                self.require(b',')?;
             }
-            return Ok(Json::Object(members));
+            let key = self.string()?;
+            self.require(b':')?;
+            members.push((key, self.value(depth + 1)?));
         }
-        if self.0.starts_with('"') {
-            return self.string().map(Json::String);
-        }
-
-        let len = self.0.find([',', ']', '}']).unwrap_or(self.0.len());
-        let token = self.take(len);
-        Ok(match token.trim_ascii_end() {
-            "null" => Json::Null,
-            "true" => Json::Bool(true),
-            "false" => Json::Bool(false),
-            number => Json::Number(number),
-        })
+        Ok(Json::Object(members))
     }
 
-    fn string(&mut self) -> serde_json::Result<Cow<'a, str>> {
-        let token = self.take(string_len(self.0.as_bytes()));
-        if token.contains('\\') {
-            serde_json::from_str(token).map(Cow::Owned)
-        } else {
-            Ok(Cow::Borrowed(token.trim_matches('"')))
+    #[inline(always)]
+    fn string(&mut self) -> Result<Cow<'a, str>, Invalid> {
+        self.require(b'"')?;
+        let text = self.text;
+        let start = self.at;
+        let rest = &text.as_bytes()[start..];
+        let len = plain_len(rest);
+        if rest.get(len) == Some(&b'"') {
+            self.at += len + 1;
+            return Ok(Cow::Borrowed(&text[start..start + len]));
+        }
+        let token = &text[start - 1..];
+        let token = &token[..string_len(token.as_bytes())];
+        self.at += token.len() - 1;
+        serde_json::from_str(token).map(Cow::Owned).map_err(Invalid::String)
+    }
+
+    fn number(&mut self) -> Result<&'a str, Invalid> {
+        let start = self.at;
+        self.skip_one_of(b"-");
+        if !self.skip_one_of(b"0") {
+            self.digits()?;
+        }
+        if self.skip_one_of(b".") {
+            self.digits()?;
+        }
+        if self.skip_one_of(b"eE") {
+            self.skip_one_of(b"+-");
+            self.digits()?;
+        }
+        Ok(&self.text[start..self.at])
+    }
+
+    fn digits(&mut self) -> Result<(), Invalid> {
+        let count = self.rest().iter().take_while(|byte| byte.is_ascii_digit()).count();
+        self.at += count;
+        if count == 0 { Err(Invalid::Syntax) } else { Ok(()) }
+    }
+
+    fn word(&mut self, word: &str, value: Json<'a>) -> Result<Json<'a>, Invalid> {
+        if !self.rest().starts_with(word.as_bytes()) {
+            return Err(Invalid::Syntax);
+        }
+        self.at += word.len();
+        Ok(value)
+    }
+
+    /// Skips whitespace, and returns the next byte.
+    #[inline(always)]
+    fn peek(&mut self) -> Option<u8> {
+        loop {
+            match self.text.as_bytes().get(self.at) {
+                Some(b' ' | b'\t' | b'\n' | b'\r') => self.at += 1,
+                next => return next.copied(),
+            }
         }
     }
 
-    /// Skips separators, and then `bracket` if it is next.
-    fn skip(&mut self, bracket: char) -> bool {
-        self.0 = self.0.trim_start_matches(|c| matches!(c, '\t'..=' ' | ',' | ':'));
-        let Some(rest) = self.0.strip_prefix(bracket) else { return false };
-        self.0 = rest;
-        true
+    /// Skips whitespace, and then `mark` if it is next.
+    #[inline(always)]
+    fn skip(&mut self, mark: u8) -> bool {
+        let is_next = self.peek() == Some(mark);
+        self.at += usize::from(is_next);
+        is_next
     }
 
-    fn take(&mut self, len: usize) -> &'a str {
-        let (token, rest) = self.0.split_at(len);
-        self.0 = rest;
-        token
+    #[inline(always)]
+    fn require(&mut self, mark: u8) -> Result<(), Invalid> {
+        if self.skip(mark) { Ok(()) } else { Err(Invalid::Syntax) }
+    }
+
+    #[inline(always)]
+    fn skip_one_of(&mut self, bytes: &[u8]) -> bool {
+        let is_next = self.rest().first().is_some_and(|next| bytes.contains(next));
+        self.at += usize::from(is_next);
+        is_next
+    }
+
+    fn rest(&self) -> &'a [u8] {
+        &self.text.as_bytes()[self.at..]
+    }
+}
+
+/// Returns the number of bytes before the first quote, backslash or control character.
+#[inline(always)]
+fn plain_len(bytes: &[u8]) -> usize {
+    bytes.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..b' ')).unwrap_or(bytes.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_syntax_is_that_of_serde_json() {
+        let pieces = [
+            "{", "}", "[", "]", "\"", "\"é\"", "\"k\":", "\"\\n\"", ":", ",", "0", "1", "-", "+",
+            ".", "e", "\\", "\n", " ", "\x0c", "null", "true", "false", "[1,", "{\"a\":1",
+        ];
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..100_000 {
+            let count = random.usize(..7);
+            let text: String = (0..count).map(|_| pieces[random.usize(..pieces.len())]).collect();
+            let error = serde_json::from_str::<IgnoredAny>(&text).err().map(|it| it.to_string());
+            let parsed = Json::parse(&text).map_err(|error| error.to_string());
+            assert_eq!(parsed.as_ref().err(), error.as_ref(), "{text:?}");
+            if let Ok(parsed) = parsed {
+                let value = |text: &str| serde_json::from_str::<Value>(text).ok();
+                assert_eq!(value(&parsed.to_text()), value(&text), "{text:?}");
+            }
+        }
     }
 }

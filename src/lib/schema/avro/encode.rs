@@ -412,7 +412,7 @@ fn embedded_json<'a>(json: &'a Json, source: ValueOrigin) -> Option<Json<'a>> {
     if !cell.trim_start().starts_with(['[', '{']) {
         return None;
     }
-    Json::parse(cell).ok()
+    Json::try_parse(cell)
 }
 
 /// Writes a value of a type that contains no other types. Returns `None` and writes nothing if it

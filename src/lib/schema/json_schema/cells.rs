@@ -70,7 +70,7 @@ fn typed_cell<'a>(schemas: &[&Node], cell: &'a Json) -> Option<Json<'a>> {
             } else {
                 None
             };
-            let parsed = Json::parse(text).ok();
+            let parsed = Json::try_parse(text);
             if types.contains("integer") || types.contains("number") {
                 parsed.or(boolean)
             } else {

@@ -45,11 +45,11 @@ fn typed_cell<'a>(types: &Types, field: &Field, cell: &'a str) -> Json<'a> {
     let text = Json::String(cell.trim().into());
     match (&field.kind, types.of(field)) {
         _ if cell.is_empty() && field.shape != Shape::Required => Json::Null,
-        _ if field.is_repeated() => Json::parse(cell).unwrap_or(text),
+        _ if field.is_repeated() => Json::try_parse(cell).unwrap_or(text),
         (_, Some(wrapper)) if wrapper.form == JsonForm::Unwrapped => {
             typed_cell(types, &wrapper.fields[0], cell)
         }
-        (Kind::Message(_) | Kind::Enum(_), _) => Json::parse(cell).unwrap_or(text),
+        (Kind::Message(_) | Kind::Enum(_), _) => Json::try_parse(cell).unwrap_or(text),
         (Kind::Bool, _) => boolean_cell(cell.trim()).map_or(text, Json::Bool),
         (Kind::String, _) => Json::String(cell.into()),
         _ => text,
