@@ -6,6 +6,7 @@ use std::io::Write as _;
 
 use crate::support::Node;
 use crate::support::cli::{klog, ok};
+use crate::support::registry::node_with_registry;
 
 const COUNT: usize = 30_000;
 
@@ -70,6 +71,71 @@ fn records_before_the_end_of_truncated_compressed_json_are_stored() {
         &ok(&node, &["consume", "t", "-e", "-K", " "], b""),
         &joined(0..COUNT, |number| format!("{number} {}", document(number))),
     );
+}
+
+#[test]
+fn mapped_and_encoded_records_keep_their_order_and_line_numbers() {
+    const BAD: usize = 29_000;
+    let (node, url) = node_with_registry();
+    let directory = tempfile::tempdir().unwrap();
+    let file = |name: &str, text: &str| {
+        let path = directory.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.to_str().unwrap().to_owned()
+    };
+    let fields = r#"[{"name":"n","type":"double"},{"name":"note","type":"string"}]"#;
+    let schema = file("row.avsc", &format!(r#"{{"type":"record","name":"R","fields":{fields}}}"#));
+    let note = "a note that makes the input larger than one buffer";
+    let cell =
+        |number: usize| if number == BAD { "true".to_owned() } else { format!("{number}.5") };
+    let json = |number: usize| format!(r#"{{"n":{},"note":"{note}"}}"#, cell(number));
+    let row = |number: usize| format!("{},{note}", cell(number));
+    let lines = file("lines", &joined(0..COUNT, json));
+    let csv = file("csv", &format!("n,note\n{}", joined(0..COUNT, row)));
+    let good = || (0..COUNT).filter(|number| *number != BAD);
+
+    // The second run finds the subject that the first has registered.
+    let runs: [(&[&str], &str); 2] = [
+        (&["-l", &lines, "--value-schema", &schema, "-T"], "line 29001,"),
+        (&["-l", &csv, "--input", "csv", "--map", ".key = .value.n"], "line 29002,"),
+    ];
+    let mut printed = Vec::new();
+    for (flags, line) in runs {
+        let args = [&["produce", "t", "--registry", url.as_str()][..], flags].concat();
+        let output = klog(&node, &args, b"");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(errors.contains(line) && errors.contains("does not match"), "{errors}");
+        printed.extend_from_slice(&output.stdout);
+    }
+    assert_same(&printed, &joined(good(), json));
+    let consume = ["consume", "t", "-e", "--registry", &url, "-s", "value=avro", "-f", "%k %s\n"];
+    let unkeyed = joined(good(), |number| format!(" {}", json(number)));
+    let keyed = joined(good(), |number| format!("{} {}", cell(number), json(number)));
+    assert_same(&ok(&node, &consume, b""), &(unkeyed + &keyed));
+}
+
+#[test]
+fn followed_files_are_mapped_in_order() {
+    const LINES: usize = 8000;
+    let node = Node::start();
+    let directory = tempfile::tempdir().unwrap();
+    let now = jiff::Timestamp::now();
+    let cri = |number: usize| format!("{now} stdout F {}", document(number));
+    let row = |number: usize| format!("{number},a note that makes the input larger than one chunk");
+    let map = "select(.value.id | tonumber % 3 != 0) | .key = .value.id | (., .)";
+    let kept = (0..LINES).filter(|number| number % 3 != 0);
+    let expected = joined(kept, |number| format!("{number}\n{number}"));
+    for (input, text) in [
+        ("cri", joined(0..LINES, cri)),
+        ("json", joined(0..LINES, document)),
+        ("csv", format!("id,note\n{}", joined(0..LINES, row))),
+    ] {
+        let path = directory.path().join(input);
+        std::fs::write(&path, text).unwrap();
+        let path = path.to_str().unwrap();
+        ok(&node, &["produce", input, "--follow", path, "-e", "--input", input, "--map", map], b"");
+        assert_same(&ok(&node, &["consume", input, "-e", "-f", "%k\n"], b""), &expected);
+    }
 }
 
 #[test]

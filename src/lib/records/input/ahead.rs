@@ -1,4 +1,4 @@
-//! Parses JSON and CSV ahead of a [`RecordParser`], so that other threads can do most of its work.
+//! Parses text ahead of a [`RecordParser`], so that other threads can do most of its work.
 //!
 //! Only the parser knows where a record starts, because a line break or a brace may be inside a
 //! quoted text or a nested value. A [`Lookahead`] guesses a start, and stores each record under its
@@ -7,13 +7,13 @@
 //! parser.
 
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::ops::Range;
 
-use memchr::{memchr_iter, memchr2};
+use memchr::{memchr, memchr_iter, memchr2};
 
+use super::cells::Evidence;
 use super::documents::DocumentSplitter;
-use super::{Framing, InputError, ParseStep, RecordParser};
+use super::{Framing, ParseStep, RecordParser};
 use crate::records::record::InputRecord;
 
 /// The limit on the wrong guesses in one range. Each may scan the rest of the input.
@@ -32,67 +32,102 @@ pub struct Lookahead<'f> {
 /// The records that a [`Lookahead`] has found.
 #[derive(Default)]
 pub struct ParsedAhead {
-    records: VecDeque<StoredRecord>,
+    records: Vec<StoredRecord>,
+    /// The index of the first record that the parser has not passed.
+    next: usize,
     bytes: Vec<u8>,
 }
 
-/// A parsed record, which names no topic or partition. Its parts are ranges of
-/// [`ParsedAhead::bytes`].
+/// A parsed record. Its parts are ranges of [`ParsedAhead::bytes`].
 struct StoredRecord {
     /// The text in the input.
     input: Range<usize>,
     lines_count: u64,
-    state_before: DocumentSplitter,
-    state_after: DocumentSplitter,
+    state_before: State,
+    documents_after: DocumentSplitter,
+    topic: Option<Range<usize>>,
+    partition: Option<i32>,
     timestamp: Option<i64>,
     key: Option<Range<usize>>,
     value: Option<Range<usize>>,
     headers: Vec<(Range<usize>, Option<Range<usize>>)>,
 }
 
+/// All that earlier records can change about the way a parser reads the next one.
+#[derive(Clone, Copy, PartialEq)]
+struct State {
+    documents: DocumentSplitter,
+    /// The decimal mark and the date order of the cells, and the date order of the timestamps.
+    evidence: [Evidence; 3],
+}
+
 impl Framing {
-    /// Returns whether parsing costs enough to use a [`Lookahead`]. The envelopes of `-J` have a
-    /// fast path that does not.
+    /// Returns whether the start of a record can be guessed, as a [`Lookahead`] does.
     pub fn can_parse_ahead(&self) -> bool {
+        !matches!(self, Framing::Delimited(_) | Framing::Whole | Framing::Format(_))
+    }
+
+    /// Returns whether parsing alone costs enough to use a [`Lookahead`]. The envelopes of `-J` have
+    /// a fast path that does not.
+    pub fn is_slow_to_parse(&self) -> bool {
         matches!(self, Framing::Json(_) | Framing::Csv(_) | Framing::Tsv(_))
     }
 }
 
 impl<'f> RecordParser<'f> {
-    /// Returns `None` if the layout is not known yet, or if a record can depend on earlier ones.
+    /// Returns `None` if the framing has none, or if the layout is not known yet.
     pub fn lookahead(&self) -> Option<Lookahead<'f>> {
+        let knows_layout = match self.framing {
+            Framing::Lines { .. } => self.line_rules.is_some(),
+            Framing::JsonLines | Framing::Json(_) => self.documents != DocumentSplitter::Start,
+            Framing::Csv(_) | Framing::Tsv(_) => self.table.is_some(),
+            Framing::Delimited(_) | Framing::Whole | Framing::Format(_) => false,
+        };
         let state = match self.documents {
-            _ if !self.framing.can_parse_ahead() => return None,
-            DocumentSplitter::Start if self.table.as_ref()?.converts_cells() => return None,
             DocumentSplitter::AfterElement => DocumentSplitter::BeforeElement,
             state @ (DocumentSplitter::Start
             | DocumentSplitter::Sequence
             | DocumentSplitter::BeforeElement) => state,
         };
-        let mut parser = self.clone();
-        parser.timestamps.forbid_inference();
-        Some(Lookahead { parser, state })
+        knows_layout.then(|| Lookahead { parser: self.clone(), state })
     }
 
-    /// Like [`RecordParser::step`] for `input[position..]`, but takes the record from `ahead` if it
-    /// is there.
+    /// If `ahead` has the record at `position`, returns its index in [`ParsedAhead::records`] and
+    /// what [`RecordParser::step`] would return, and moves past it.
     #[inline(always)]
-    pub fn step_at<'a>(
-        &'a mut self,
-        input: &'a [u8],
+    pub fn take_ahead<'a>(
+        &mut self,
         position: usize,
-        at_end: bool,
         ahead: &'a mut ParsedAhead,
-    ) -> Result<ParseStep<'a>, InputError> {
-        while let Some(stored) = ahead.records.pop_front_if(|stored| stored.input.start <= position)
-        {
-            if (stored.input.start, stored.state_before) == (position, self.documents) {
-                self.line += stored.lines_count;
-                self.documents = stored.state_after;
-                return Ok(ParseStep::Record(stored.to_record(&ahead.bytes), stored.input.len()));
-            }
+    ) -> Option<(usize, ParseStep<'a>)> {
+        while ahead.records.get(ahead.next)?.input.start < position {
+            ahead.next += 1;
         }
-        self.step(&input[position..], at_end)
+        let stored = &ahead.records[ahead.next];
+        if stored.input.start != position || stored.state_before != self.state() {
+            return None;
+        }
+        self.line += stored.lines_count;
+        self.documents = stored.documents_after;
+        Some((ahead.next, ParseStep::Record(stored.to_record(&ahead.bytes), stored.input.len())))
+    }
+
+    #[inline(always)]
+    fn state(&self) -> State {
+        let [numbers, dates] =
+            self.table.as_ref().map(|table| table.evidence()).unwrap_or_default();
+        State { documents: self.documents, evidence: [numbers, dates, self.timestamps.evidence()] }
+    }
+}
+
+impl ParsedAhead {
+    /// Returns the records in the order of the input. The parser may not take them all.
+    pub fn records(&self) -> impl ExactSizeIterator<Item = InputRecord<'_>> {
+        self.records.iter().map(|stored| stored.to_record(&self.bytes))
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes.len() + self.records.len() * size_of::<StoredRecord>() >= STORED_BYTES_MAX
     }
 }
 
@@ -100,7 +135,8 @@ impl Lookahead<'_> {
     /// Parses the records of `input` that start within `range`.
     pub fn parse(&mut self, input: &[u8], range: Range<usize>) -> ParsedAhead {
         let mut ahead = ParsedAhead {
-            records: VecDeque::with_capacity(range.len() / 64),
+            records: Vec::with_capacity(range.len() / 64),
+            next: 0,
             bytes: Vec::with_capacity(2 * range.len()),
         };
         let mut position = range.start;
@@ -115,6 +151,10 @@ impl Lookahead<'_> {
 
     /// Returns a position after the first byte of `text` at which a record probably starts.
     fn guess_start(&self, text: &[u8]) -> Option<usize> {
+        if let (Framing::Lines { .. }, Some(rules)) = (self.parser.framing, self.parser.line_rules)
+        {
+            return memchr(rules.ending.last_byte(), text).map(|at| at + 1);
+        }
         let mut objects = memchr_iter(b'{', text);
         match self.state {
             DocumentSplitter::Start => memchr2(b'\n', b'\r', text).map(|at| at + 1),
@@ -131,9 +171,9 @@ impl Lookahead<'_> {
         let mut position = range.start;
         let warnings_count = self.parser.warnings.0.len();
         self.parser.documents = self.state;
-        while position < range.end && ahead.bytes.len() < STORED_BYTES_MAX {
+        while position < range.end && !ahead.is_full() {
             let line = self.parser.line;
-            let state = self.parser.documents;
+            let state = self.parser.state();
             match self.parser.step(&input[position..], false) {
                 Ok(ParseStep::Record(record, consumed)) => {
                     let stored = StoredRecord::new(
@@ -142,14 +182,13 @@ impl Lookahead<'_> {
                         state,
                         &mut ahead.bytes,
                     );
-                    if self.parser.warnings.0.len() == warnings_count {
+                    // The parser must itself see a record that gives a warning or new evidence.
+                    if self.parser.warnings.0.len() == warnings_count
+                        && self.parser.state().evidence == state.evidence
+                    {
                         let lines_count = self.parser.line - line;
-                        let state_after = self.parser.documents;
-                        ahead.records.push_back(StoredRecord {
-                            lines_count,
-                            state_after,
-                            ..stored
-                        });
+                        let documents_after = self.parser.documents;
+                        ahead.records.push(StoredRecord { lines_count, documents_after, ..stored });
                     }
                     position += consumed;
                 }
@@ -180,7 +219,7 @@ impl StoredRecord {
     fn new(
         record: &InputRecord<'_>,
         input: Range<usize>,
-        state: DocumentSplitter,
+        state: State,
         bytes: &mut Vec<u8>,
     ) -> StoredRecord {
         let mut store = |part: &[u8]| {
@@ -195,7 +234,9 @@ impl StoredRecord {
             input,
             lines_count: 0,
             state_before: state,
-            state_after: state,
+            documents_after: state.documents,
+            topic: record.topic.as_deref().map(|topic| store(topic.as_bytes())),
+            partition: record.partition,
             timestamp: record.timestamp,
             key: record.key.as_deref().map(&mut store),
             value: record.value.as_deref().map(&mut store),
@@ -211,8 +252,8 @@ impl StoredRecord {
             headers.push((part(name), value.as_ref().map(part)));
         }
         InputRecord {
-            topic: None,
-            partition: None,
+            topic: self.topic.clone().map(|range| String::from_utf8_lossy(&bytes[range])),
+            partition: self.partition,
             timestamp: self.timestamp,
             key: self.key.as_ref().map(part),
             value: self.value.as_ref().map(part),
@@ -223,14 +264,22 @@ impl StoredRecord {
 
 #[cfg(test)]
 mod tests {
-    use super::super::FieldMapping;
+    use super::super::{Delimiter, FieldMapping, TableSchema};
     use super::*;
+    use crate::schema::{CellType, Column};
+
+    const TYPED_START: &str = "sep=;\na;b\n1;2026-01-31";
 
     /// Returns each step with its line and the warnings after it, and the number of records that
     /// were taken from a lookahead. That starts after the first record, and parses ranges of
     /// `range_len` bytes.
     fn steps(framing: &Framing, input: &[u8], range_len: Option<usize>) -> (Vec<String>, usize) {
-        let mut parser = RecordParser::new(framing);
+        let column = |name: &str, cell_type| Column { name: name.into(), alias: None, cell_type };
+        let mut schema = TableSchema::default();
+        if input.starts_with(b"sep=;") {
+            schema.columns = vec![column("a", CellType::Number), column("b", CellType::Date)];
+        }
+        let mut parser = RecordParser::new(framing).with_schema(schema);
         let mut ahead = ParsedAhead::default();
         let mut steps = Vec::new();
         let mut position = 0;
@@ -245,9 +294,18 @@ mod tests {
                 let range = parsed_to..input.len().min(parsed_to + len);
                 (parsed_to, ahead) = (range.end, lookahead.parse(input, range));
             }
-            hits += usize::from(ahead.records.iter().any(|stored| stored.input.start == position));
             let line = parser.line(&input[position..]);
-            let step = parser.step_at(input, position, true, &mut ahead);
+            let step = match parser.take_ahead(position, &mut ahead) {
+                Some((_, step)) => {
+                    hits += 1;
+                    Ok(step)
+                }
+                // The header sees no later row, so the rows reveal their conventions one by one.
+                None if position == 0 && input.starts_with(b"sep=;") => {
+                    parser.step(&input[..TYPED_START.len() + 1], true)
+                }
+                None => parser.step(&input[position..], true),
+            };
             let text = format!("{line:?} {step:?}");
             let consumed = match step {
                 Ok(
@@ -288,7 +346,15 @@ mod tests {
             "\"x\"y,1",
             "",
         ];
-        let cases: [(Framing, &str, &str, &[&str]); 5] = [
+        let typed = ["1.25;", "1,5;", "1.234;", "-7;1/2/2026", "7;13/2/2026", "7;2/13/2026", "7;"];
+        let envelopes =
+            [r#"{"topic":"t","partition":1,"value":"a"}"#, r#"{"value":null}"#, "{x", ""];
+        let lines = || Framing::Lines { key: Delimiter::new(b":") };
+        let cases: [(Framing, &str, &str, &[&str]); 9] = [
+            (Framing::Csv(fields()), TYPED_START, "\n", &typed),
+            (Framing::JsonLines, envelopes[0], "\n", &envelopes),
+            (lines(), "a", "\r\n", &["k:v", "", "\u{feff}b", "x\ry"]),
+            (lines(), "a", "\r", &["k:v", "", "b"]),
             (Framing::Json(fields()), "[{\"a\":0}", ",", &objects),
             (Framing::Json(fields()), "{\"a\":0}", "\n", &objects),
             (

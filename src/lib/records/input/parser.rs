@@ -32,7 +32,7 @@ const TSV_DELIMITERS: &[u8] = b"\t";
 pub struct RecordParser<'f> {
     pub(super) framing: &'f Framing,
     /// `None` until the first line is complete.
-    line_rules: Option<LineRules>,
+    pub(super) line_rules: Option<LineRules>,
     /// The same for a table.
     line_ending: Option<LineEnding>,
     /// The line on which the unconsumed input starts. Counted only for JSON and CSV.

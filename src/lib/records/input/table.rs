@@ -4,7 +4,7 @@
 use csv::ByteRecord;
 use memchr::{memchr, memchr2};
 
-use super::cells::{CellConverter, TableSchema, TimestampReader};
+use super::cells::{CellConverter, Evidence, TableSchema, TimestampReader};
 use super::header::Header;
 use super::rows::{CELLS_MAX, RowReader, cell_spans, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
@@ -76,9 +76,14 @@ impl TableParser {
         }
     }
 
-    /// Returns whether any column has a type. The spelling of one row can then decide how later
-    /// ones are read.
-    pub fn converts_cells(&self) -> bool {
+    /// Returns what the spelling of earlier rows has decided about later ones.
+    #[inline]
+    pub fn evidence(&self) -> [Evidence; 2] {
+        self.converter.evidence()
+    }
+
+    /// Returns whether any column has a type.
+    fn converts_cells(&self) -> bool {
         self.types.iter().any(|cell_type| *cell_type != CellType::Other)
     }
 

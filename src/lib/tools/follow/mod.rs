@@ -28,7 +28,7 @@ use memchr::{memchr_iter, memrchr};
 
 use super::{Reporter, ToolError, ToolErrorKind};
 use catalog::{Catalog, ScanOutcome};
-pub use container::{ContainerFormat, Malformed, Message, SentLines, pod_of};
+pub use container::{ContainerFormat, Joined, Malformed, Message, SentLines, pod_of};
 use content::{FileId, Stamp, age, is_moved, window_len};
 pub use line::Flush;
 use line::LAST_LINE_IDLE;

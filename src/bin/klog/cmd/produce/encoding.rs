@@ -53,6 +53,21 @@ impl RecordEncoder {
         Ok(RecordEncoder { key, value })
     }
 
+    /// Returns a copy for another thread.
+    pub fn fork(&self) -> RecordEncoder {
+        let fork = |encoder: &PartEncoder| PartEncoder {
+            serializer: encoder.serializer.clone(),
+            buffer: Vec::new(),
+            ..*encoder
+        };
+        RecordEncoder { key: fork(&self.key), value: fork(&self.value) }
+    }
+
+    /// Returns whether a part has a serializer.
+    pub fn encodes(&self) -> bool {
+        self.key.serializer.is_some() || self.value.serializer.is_some()
+    }
+
     /// Returns the schema of values, if they are encoded with one.
     pub fn value_schema(&self) -> Option<&Schema> {
         self.value.serializer.as_ref()?.schema()

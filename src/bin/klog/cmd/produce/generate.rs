@@ -16,6 +16,7 @@ use klog::internal::tools::CancellationToken;
 use super::encoding::RecordEncoder;
 use super::input::InputStats;
 use super::options::{Input, Options};
+use super::prepared::Ahead;
 use super::sink::Sink;
 use super::tracker::DeliveryTracker;
 use crate::error::{Code, Failure};
@@ -180,7 +181,7 @@ impl<'a> GeneratedInput<'a> {
                 record.key = Some(Cow::Borrowed(&key));
             }
             stats.bytes += value.len() as u64;
-            sink.push(&record, &[], &json, stats.records)?;
+            sink.push(&record, &[], &json, stats.records, Ahead::default())?;
         }
         progress.clear();
         stats.publish();

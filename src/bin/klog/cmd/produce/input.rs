@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use anyhow::Context as _;
-use klog::internal::records::input::{
-    Framing, InputError, Lookahead, ParseStep, ParsedAhead, RecordParser,
-};
+use klog::internal::records::input::{Framing, InputError, ParseStep, RecordParser};
 use klog::internal::tools::CancellationToken;
 
 use super::failed_file::{InputProgress, without_leading_line_breaks};
@@ -16,21 +14,16 @@ use super::origins::LineRun;
 use super::replay::Replay;
 use super::sink::Sink;
 use super::source::{FillResult, InputFile, TERMINAL_LINE_BYTES_MAX};
+use super::stage::{ParseStage, Piece};
 use super::tracker::DeliveryTracker;
 use crate::error::{self, Code, Failure};
 use crate::output::report::format_size;
 use crate::output::{self, Output, Progress, STATUS, Unit};
-use crate::process::parallel::{in_order, threads_count};
 
 const AVRO_AS_JSON: &str = "the records of the Avro container file are stored as JSON; to store \
      them as Avro, add --value-schema";
 const KCAT_AVRO_AS_JSON: &str = "kcat has decoded these records, so they are stored as JSON; to \
      store them as Avro, add --value-schema";
-/// The number of input bytes that one thread parses at a time.
-const PIECE_BYTES: usize = 32 << 10;
-/// Only this much of the buffer is parsed on several threads. A larger buffer holds a long record,
-/// which cannot be split.
-const PARALLEL_BYTES_MAX: usize = 1 << 20;
 
 /// How much input was read, and how reading ended.
 #[derive(Debug, Default)]
@@ -228,7 +221,7 @@ fn read_source(
     if framing.is_text() {
         tracker.start_run(run);
     }
-    if framing.can_parse_ahead() && !sink.has_rate() {
+    if framing.is_slow_to_parse() && !sink.has_rate() {
         source.read_whole_chunks();
     }
 
@@ -247,6 +240,10 @@ fn read_source(
     };
     loop {
         let sink = &mut *feeder.sink;
+        // The first record may have found a subject.
+        if framing.can_parse_ahead() && sink.can_prepare_ahead() {
+            source.read_whole_chunks();
+        }
         sink.wait_for_reader(source.shutdown());
         let mut filled = match source
             .fill(bytes_max, sink.delivery.check_after_ms(), || sink.delivery.send_now())
@@ -406,46 +403,24 @@ impl Feeder<'_, '_> {
             left > 0 || matches!(self.framing, Framing::Whole) || source.has_more();
     }
 
-    /// Handles the complete records in the buffer. A large buffer is parsed on several threads.
+    /// Handles the complete records in the buffer.
     fn feed_buffer(&mut self, source: &InputFile<'_>, at_end: bool) -> anyhow::Result<Stop> {
-        let bytes = &source.bytes()[..source.bytes().len().min(PARALLEL_BYTES_MAX)];
-        let threads_count = threads_count().min(bytes.len() / PIECE_BYTES);
-        let mut lookaheads: Vec<_> =
-            (0..threads_count).filter_map(|_| self.parser.lookahead()).collect();
-        if lookaheads.len() > 1 {
-            let pieces = (0..bytes.len())
-                .step_by(PIECE_BYTES)
-                .map(|start| start..bytes.len().min(start + PIECE_BYTES))
-                .collect();
-            let parse = |lookahead: &mut Lookahead<'_>, piece: std::ops::Range<usize>| {
-                (piece.end, lookahead.parse(bytes, piece))
-            };
-            let flow = in_order(
-                &mut lookaheads,
-                pieces,
-                PARALLEL_BYTES_MAX / PIECE_BYTES,
-                &parse,
-                &mut |(end, ahead)| match self.feed(source, end, at_end, ahead).transpose() {
-                    Some(stop) => ControlFlow::Break(stop),
-                    None => ControlFlow::Continue(()),
-                },
-            );
-            if let ControlFlow::Break(stop) = flow {
-                return stop;
-            }
-        }
-        let stop = self.feed(source, usize::MAX, at_end, ParsedAhead::default())?;
-        Ok(stop.unwrap_or(Stop::NeedsInput))
+        let bytes = source.bytes();
+        let stage = ParseStage::new(&self.parser, self.sink, bytes.len());
+        let flow = stage.run(bytes, &[], &mut |piece| {
+            let stop = self.feed(source, piece, at_end).transpose();
+            stop.map_or(ControlFlow::Continue(()), ControlFlow::Break)
+        });
+        flow.break_value().unwrap_or(Ok(Stop::NeedsInput))
     }
 
-    /// Handles the records that start before `end`. An invalid record is reported and skipped if
-    /// its end is known.
+    /// Handles the records that start in `piece`. An invalid record is reported and skipped if its
+    /// end is known.
     fn feed(
         &mut self,
         source: &InputFile<'_>,
-        end: usize,
+        mut piece: Piece,
         at_end: bool,
-        mut ahead: ParsedAhead,
     ) -> anyhow::Result<Option<Stop>> {
         let Feeder {
             framing,
@@ -461,7 +436,7 @@ impl Feeder<'_, '_> {
         } = self;
         let options = sink.options();
         let bytes = source.bytes();
-        while *parsed_len < end {
+        while *parsed_len < piece.end {
             let rest = &bytes[*parsed_len..];
             let line = parser.line(rest);
             let mut count_record = || {
@@ -474,7 +449,8 @@ impl Feeder<'_, '_> {
             };
 
             let mut stop = None;
-            match parser.step_at(bytes, *parsed_len, at_end, &mut ahead) {
+            let (step, ahead) = piece.step(parser, (bytes, *parsed_len), at_end);
+            match step {
                 Ok(ParseStep::Record(_, consumed))
                     if source.is_truncated_within(*read + *parsed_len as u64, consumed) =>
                 {
@@ -504,7 +480,7 @@ impl Feeder<'_, '_> {
                             stop = Some(Stop::Signal);
                         }
                     } else {
-                        sink.push(&parsed, &[], &rest[..consumed], number)?;
+                        sink.push(&parsed, &[], &rest[..consumed], number, ahead)?;
                     }
                     stats.taken += 1;
                     if options.traffic.count == Some(stats.taken) {

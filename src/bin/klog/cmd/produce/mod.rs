@@ -1,7 +1,9 @@
 //! `klog produce`: turns stdin or files into records.
 //!
-//! `InputFile (reads, decodes) → RecordParser (splits, maps) → Sink (applies the flags, encodes) →
-//! Delivery (target, job) → DeliveryTracker (counts)`
+//! `InputFile (reads, decodes) → RecordParser (splits) → Preparer (maps, applies the flags, encodes)
+//! → Sink (paces) → Delivery (target, job) → DeliveryTracker (counts)`
+//!
+//! [`stage`] runs the parser and the preparer on several threads.
 
 mod command;
 mod delivery;
@@ -17,10 +19,13 @@ mod map;
 mod multiline;
 mod options;
 mod origins;
+mod prepared;
+mod preparer;
 mod recovery;
 mod replay;
 mod sink;
 mod source;
+mod stage;
 mod stdout;
 mod tracker;
 mod traffic;

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::io;
+use std::ops::ControlFlow;
 use std::time::Instant;
 
 use klog::client::Header;
@@ -9,14 +10,16 @@ use klog::internal::records::input::{InputError, ParseStep, RecordParser};
 use klog::internal::records::record::InputRecord;
 use klog::internal::tools::CancellationToken;
 use klog::internal::tools::follow::{
-    ContainerFormat, Flush, LINE_BYTES_MAX, LineSplitter, Malformed, Message, SentLines,
+    ContainerFormat, Flush, Joined, LINE_BYTES_MAX, LineSplitter, Malformed, Message, SentLines,
 };
 use memchr::memchr_iter;
 
 use super::failed_file::without_leading_line_breaks;
 use super::origins::LineRun;
+use super::prepared::Ahead;
 use super::sink::Sink;
 use super::source::{FillResult, InputFile};
+use super::stage::{ParseStage, Piece, SplitStage};
 use super::tracker::DeliveryTracker;
 use crate::output::{Output, STATUS};
 
@@ -90,17 +93,52 @@ impl<'a> TextFeeder<'a> {
             return self.feed_streams(sink, (format, input), flush, headers, deadline);
         }
         let mut fed_len = 0;
+        if let Some(stage) = SplitStage::new(sink, input.len()) {
+            fed_len = self.feed_in_parallel(sink, stage, input, flush, headers)?;
+        }
         while let Some(len) = self.splitter.record_len(&input[fed_len..], flush) {
             if self.delays(sink, deadline)? {
                 break;
             }
-            let lines = &input[fed_len..fed_len + len];
-            self.push(sink, &self.splitter.text(lines), headers)?;
-            let has_several = self.splitter.joins_lines();
-            self.line += if has_several { memchr_iter(b'\n', lines).count() as u64 } else { 1 };
+            self.push_lines(sink, &input[fed_len..fed_len + len], headers, Ahead::default())?;
             fed_len += len;
         }
         self.publish(fed_len, self.parser.warnings().to_vec());
+        Ok(fed_len)
+    }
+
+    /// Sends the complete records in `input` without pacing them, and returns their length.
+    fn feed_in_parallel(
+        &mut self,
+        sink: &mut Sink<'_>,
+        stage: SplitStage<'_>,
+        input: &[u8],
+        flush: Flush,
+        headers: &[Header<'_>],
+    ) -> anyhow::Result<usize> {
+        let splitter = self.splitter;
+        let mut records = Vec::new();
+        let mut fed_len = 0;
+        while let Some(len) = splitter.record_len(&input[fed_len..], flush) {
+            records.push(&input[fed_len..fed_len + len]);
+            fed_len += len;
+        }
+        let parser = self.parser.clone();
+        stage.run::<&[u8]>(
+            &records,
+            &|preparer, piece, prepared| {
+                let mut parser = parser.clone();
+                for lines in piece {
+                    let text = splitter.text(lines);
+                    let parsed = match parser.step_in_text(&text, 1) {
+                        Ok(ParseStep::Record(parsed, len)) if len == text.len() => Some(parsed),
+                        Ok(_) | Err(_) => None,
+                    };
+                    preparer.add(parsed.as_ref(), headers, prepared);
+                }
+            },
+            |lines, ahead| self.push_lines(sink, lines, headers, ahead),
+        )?;
         Ok(fed_len)
     }
 
@@ -117,29 +155,56 @@ impl<'a> TextFeeder<'a> {
         let mut fed_len = 0;
         self.is_delayed = false;
         table.set_line(self.line);
-        while fed_len < input.len() && !self.delays(sink, deadline)? {
-            let rest = &input[fed_len..];
+        let stage = ParseStage::new(table, sink, input.len());
+        let flow = stage.run(input, headers, &mut |piece| {
+            let rows = (&mut *table, input, &mut fed_len);
+            let stop = self.feed_piece(sink, rows, piece, flush, headers, deadline).transpose();
+            stop.map_or(ControlFlow::Continue(()), ControlFlow::Break)
+        });
+        if let Some(Err(reason)) = flow.break_value().transpose()? {
+            return Ok(Err(reason));
+        }
+        self.publish(fed_len, table.warnings().to_vec());
+        Ok(Ok(fed_len))
+    }
+
+    /// Sends the rows that start in `piece`, and advances `fed_len`. If no later piece is to follow,
+    /// returns whether the rest of the file is readable.
+    fn feed_piece(
+        &mut self,
+        sink: &mut Sink<'_>,
+        (table, input, fed_len): (&mut RecordParser<'_>, &[u8], &mut usize),
+        mut piece: Piece,
+        flush: Flush,
+        headers: &[Header<'_>],
+        deadline: Option<Instant>,
+    ) -> anyhow::Result<Option<Result<(), String>>> {
+        while *fed_len < piece.end {
+            if *fed_len == input.len() || self.delays(sink, deadline)? {
+                return Ok(Some(Ok(())));
+            }
+            let rest = &input[*fed_len..];
             self.line = table.line(rest).unwrap_or(self.line);
             // A file that has paused gives no more evidence about its header.
             let at_end = flush == Flush::All || (flush >= Flush::Lines && !table.has_header());
-            fed_len += match table.step(rest, at_end) {
+            let (step, ahead) = piece.step(table, (input, *fed_len), at_end);
+            *fed_len += match step {
                 Ok(ParseStep::Record(parsed, consumed)) => {
-                    sink.push(&parsed, headers, &rest[..consumed], self.count_record())?;
+                    sink.push(&parsed, headers, &rest[..consumed], self.count_record(), ahead)?;
                     consumed
                 }
                 Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => consumed,
-                Ok(ParseStep::More) => break,
+                Ok(ParseStep::More) => return Ok(Some(Ok(()))),
                 Err(InputError { reason, consumed: Some(consumed) }) => {
                     let row =
                         without_leading_line_breaks(&sink.options().framing, &rest[..consumed]);
                     self.reject(row, &reason);
                     consumed
                 }
-                Err(InputError { reason, consumed: None }) => return Ok(Err(reason)),
+                Err(InputError { reason, consumed: None }) => return Ok(Some(Err(reason))),
             };
         }
-        self.publish(fed_len, table.warnings().to_vec());
-        Ok(Ok(fed_len))
+        Ok(None)
     }
 
     /// Reports input on the current line that is no record.
@@ -192,23 +257,28 @@ impl<'a> TextFeeder<'a> {
         let first_line = self.splitter.first_line.as_ref();
         let (records, read_len) = format.join(input, flush, (first, self.sent), first_line);
         let mut fed_len = read_len;
-        for record in records {
+        let stage = SplitStage::new(sink, read_len);
+        let mut take = |record: &Joined<'_>, ahead: Ahead<'_>| {
             if !record.is_complete || self.is_delayed || self.delays(sink, deadline)? {
                 fed_len = fed_len.min(record.start);
-                continue;
+                return Ok(());
             }
-            self.line = record.line;
-            self.sent.add(&record);
-            match record.message {
-                Ok(message) => self.push_message(sink, message, headers)?,
-                Err(Malformed { line, reason, is_other_format }) => {
-                    let number = self.count_record();
-                    // Damage stays in the file, so it would stop a shipper at every start.
-                    if sink.options().follows() && !(is_other_format && self.doubts_format) {
-                        self.tracker.skip_input(number, line, reason);
-                    } else {
-                        self.tracker.reject_input(number, line, reason);
+            self.push_joined(sink, record, headers, ahead)
+        };
+        match stage {
+            Some(stage) => stage.run::<Joined<'_>>(
+                &records,
+                &|preparer, piece, prepared| {
+                    for record in piece {
+                        let message = record.message.as_ref().ok().filter(|_| record.is_complete);
+                        preparer.add(message.map(record_of).as_ref(), headers, prepared);
                     }
+                },
+                take,
+            )?,
+            None => {
+                for record in &records {
+                    take(record, Ahead::default())?;
                 }
             }
         }
@@ -221,20 +291,46 @@ impl<'a> TextFeeder<'a> {
         Ok(fed_len)
     }
 
-    fn push_message(
+    fn push_joined(
         &mut self,
         sink: &mut Sink<'_>,
-        Message { timestamp, stream, text }: Message<'_>,
+        record: &Joined<'_>,
         headers: &[Header<'_>],
+        ahead: Ahead<'_>,
     ) -> anyhow::Result<()> {
-        self.doubts_format = false;
-        let record = InputRecord {
-            timestamp: Some(timestamp),
-            value: Some(Cow::Borrowed(&text)),
-            headers: vec![(STREAM_HEADER.into(), Some(stream.as_bytes().into()))],
-            ..InputRecord::default()
-        };
-        sink.push(&record, headers, &text, self.count_record())
+        self.line = record.line;
+        self.sent.add(record);
+        let number = self.count_record();
+        match &record.message {
+            Ok(message) => {
+                self.doubts_format = false;
+                sink.push(&record_of(message), headers, &message.text, number, ahead)?;
+            }
+            Err(Malformed { line, reason, is_other_format }) => {
+                // Damage stays in the file, so it would stop a shipper at every start.
+                if sink.options().follows() && !(*is_other_format && self.doubts_format) {
+                    self.tracker.skip_input(number, line, reason);
+                } else {
+                    self.tracker.reject_input(number, line, reason);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends a record that the splitter has found, and counts its lines.
+    #[inline]
+    fn push_lines(
+        &mut self,
+        sink: &mut Sink<'_>,
+        lines: &[u8],
+        headers: &[Header<'_>],
+        ahead: Ahead<'_>,
+    ) -> anyhow::Result<()> {
+        self.push(sink, &self.splitter.text(lines), headers, ahead)?;
+        let has_several = self.splitter.joins_lines();
+        self.line += if has_several { memchr_iter(b'\n', lines).count() as u64 } else { 1 };
+        Ok(())
     }
 
     /// Sends the record in `text`, or each of its JSON documents.
@@ -244,6 +340,7 @@ impl<'a> TextFeeder<'a> {
         sink: &mut Sink<'_>,
         mut text: &[u8],
         headers: &[Header<'_>],
+        ahead: Ahead<'_>,
     ) -> anyhow::Result<()> {
         loop {
             let number = self.records + 1;
@@ -254,7 +351,7 @@ impl<'a> TextFeeder<'a> {
             let consumed = match self.parser.step_in_text(text, self.line) {
                 Ok(ParseStep::Record(parsed, consumed)) => {
                     self.records = number;
-                    sink.push(&parsed, headers, &text[..consumed], number)?;
+                    sink.push(&parsed, headers, &text[..consumed], number, ahead)?;
                     consumed
                 }
                 Ok(ParseStep::Skip(consumed) | ParseStep::Padding(consumed)) => consumed,
@@ -284,6 +381,9 @@ impl<'a> TextFeeder<'a> {
         // When to feed the rest again although it has not grown.
         let mut idle_at = None;
         loop {
+            if sink.can_prepare_ahead() {
+                source.read_whole_chunks();
+            }
             sink.wait_for_reader(self.shutdown);
             let held_len = source.bytes().len();
             if held_len >= LINE_BYTES_MAX {
@@ -316,6 +416,15 @@ impl<'a> TextFeeder<'a> {
                 ended => return Ok(ended),
             }
         }
+    }
+}
+
+fn record_of<'m>(message: &'m Message<'_>) -> InputRecord<'m> {
+    InputRecord {
+        timestamp: Some(message.timestamp),
+        value: Some(Cow::Borrowed(&message.text[..])),
+        headers: vec![(STREAM_HEADER.into(), Some(message.stream.as_bytes().into()))],
+        ..InputRecord::default()
     }
 }
 

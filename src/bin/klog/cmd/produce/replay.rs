@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use klog::internal::records::record::InputRecord;
 use klog::internal::tools::CancellationToken;
 
+use super::prepared::Ahead;
 use super::sink::Sink;
 use crate::error::{Code, Failure};
 use crate::output::Output;
@@ -112,7 +113,7 @@ impl Replay {
                 return Ok(true);
             }
             self.last_number = self.last_number.max(number);
-            sink.push(&record, &[], &input, number)?;
+            sink.push(&record, &[], &input, number, Ahead::default())?;
         }
         Ok(false)
     }

@@ -1,21 +1,22 @@
-//! Applies the flags to each record, and paces the input.
+//! Passes each record to the delivery, and paces the input.
 
-use std::borrow::Cow;
 use std::time::{Duration, Instant};
 
-use klog::client::{Header, NewRecord};
+use klog::client::Header;
 use klog::internal::records::input::{Framing, ParseStep, RecordParser, TableSchema};
 use klog::internal::records::record::InputRecord;
 use klog::internal::schema::Schema;
 use klog::internal::tools::read::pipeline::Progress;
-use klog::internal::tools::write::target::{EncodeBuffers, Origin};
+use klog::internal::tools::write::target::{EncodeBuffers, KnownSubjects, Origin};
 use klog::internal::tools::{CancellationToken, Ready, ToolError, ToolErrorKind};
-use klog::types::{PartitionIndex, WallMs};
+use klog::types::PartitionIndex;
 
 use super::delivery::Delivery;
 use super::encoding::RecordEncoder;
 use super::map::RecordMapper;
 use super::options::Options;
+use super::prepared::{Ahead, AheadPreparer};
+use super::preparer::{Outcome, Preparer};
 use super::stdout::BackgroundStdout;
 use crate::error::Failure;
 use crate::output::Output;
@@ -30,14 +31,18 @@ const LOOKAHEAD_BYTES_MAX: usize = 256 << 10;
 pub struct Sink<'a> {
     pub delivery: Delivery<'a>,
     options: &'a Options,
-    mapper: Option<RecordMapper<'a>>,
-    encoder: RecordEncoder,
-    buffers: EncodeBuffers,
+    preparer: Preparer<'a>,
+    sender: Sender,
     /// The schema of values, if CSV cells or `--map` depend on it.
     value_schema: Option<Schema>,
     /// The start of a dump, until the target of its first record has seen it.
     lookahead: Option<Vec<u8>>,
     stdout: Option<BackgroundStdout>,
+}
+
+/// The state that sending a record changes.
+struct Sender {
+    buffers: EncodeBuffers,
     /// The pending output of `-T`.
     tee_buffer: Vec<u8>,
     rate_limiter: Option<RateLimiter>,
@@ -80,22 +85,18 @@ impl<'a> Sink<'a> {
         if !options.follows() {
             delivery.job.begin()?;
         }
-        Ok(Sink {
-            delivery,
-            options,
-            mapper: RecordMapper::new(options, value_schema.as_ref(), out),
-            encoder,
+        let mapper = RecordMapper::new(options, value_schema.as_ref(), out);
+        let sender = Sender {
             buffers: EncodeBuffers::default(),
-            value_schema,
-            lookahead: None,
-            stdout,
             tee_buffer: Vec::new(),
             rate_limiter: options.rate.map(|rate| RateLimiter {
                 period: Duration::from_secs_f64(1.0 / rate),
                 due: Instant::now(),
             }),
             uncommitted_records: 0,
-        })
+        };
+        let preparer = Preparer { options, mapper, encoder };
+        Ok(Sink { delivery, options, preparer, sender, value_schema, lookahead: None, stdout })
     }
 
     pub fn options(&self) -> &'a Options {
@@ -125,7 +126,7 @@ impl<'a> Sink<'a> {
     pub fn look_ahead(&mut self, bytes: &[u8]) {
         let first = &bytes[..bytes.len().min(LOOKAHEAD_BYTES_MAX)];
         let is_dump = matches!(self.options.framing, Framing::JsonLines | Framing::Format(_));
-        match &mut self.mapper {
+        match &mut self.preparer.mapper {
             Some(mapper) => mapper.look_ahead(first),
             None if is_dump => self.lookahead = Some(first.to_vec()),
             None => {}
@@ -134,9 +135,27 @@ impl<'a> Sink<'a> {
 
     /// Notes that earlier runs have stored positions, so that no likely mistake stops this one.
     pub fn resume(&mut self, has_lines: bool) {
-        if let Some(mapper) = &mut self.mapper {
+        if let Some(mapper) = &mut self.preparer.mapper {
             mapper.progress = if has_lines { Progress::Advanced } else { Progress::AtStart };
         }
+    }
+
+    /// Returns whether records are mapped or encoded, and not paced. Other threads can then help.
+    pub fn can_prepare_ahead(&mut self) -> bool {
+        let is_paced = self.has_rate() || self.options.traffic.speed.is_some();
+        !is_paced && (self.preparer.has_work() || !self.known_subjects().is_empty())
+    }
+
+    /// Returns what another thread needs to prepare the next records, if it can.
+    pub fn ahead_preparer(&mut self) -> Option<AheadPreparer<'a>> {
+        if !self.can_prepare_ahead() {
+            return None;
+        }
+        Some(AheadPreparer::new(self.preparer.fork()?, self.known_subjects()))
+    }
+
+    fn known_subjects(&mut self) -> KnownSubjects {
+        self.delivery.fixed_target().map(|target| target.known_subjects()).unwrap_or_default()
     }
 
     /// Sends a record. `number` counts from 1, `input` is the text that the record was parsed from,
@@ -151,61 +170,25 @@ impl<'a> Sink<'a> {
         extra: &[Header<'_>],
         input: &[u8],
         number: u64,
+        ahead: Ahead<'_>,
     ) -> anyhow::Result<()> {
         self.delivery.job.begin()?;
-        let origin = origin_of(parsed, input, number);
-        match self.mapper.as_mut().map(|mapper| mapper.apply(parsed, extra)) {
-            None => self.send(parsed, extra, origin)?,
-            Some(Ok(records)) => {
-                for record in &records {
-                    self.send(record, &[], origin)?;
-                }
-            }
-            Some(Err(error)) if error.kind.is_bad_record() => {
-                self.delivery.reject_input(origin, &error.message);
-            }
-            Some(Err(error)) => return Err(Failure::from(error).into()),
-        }
-
-        let every = self.options.txn.as_ref().and_then(|txn| txn.every);
-        if every.is_some_and(|every| self.uncommitted_records >= every) {
-            self.uncommitted_records = 0;
-            self.delivery.commit()?;
-        }
-        Ok(())
-    }
-
-    /// Encodes and sends a record. `Err` means that no more records can be sent.
-    fn send(
-        &mut self,
-        parsed: &InputRecord<'_>,
-        extra: &[Header<'_>],
-        origin: Origin<'_>,
-    ) -> Result<(), ToolError> {
         if self.lookahead.is_some() {
             self.show_lookahead(parsed)?;
         }
-        self.uncommitted_records += 1;
-        let headers = headers_of(self.options, &self.encoder, parsed, extra);
-        let mut record = record_of(self.options, parsed, &headers);
-        // `-T` prints the value as it was before encoding.
-        let value = record.value;
-        if let Err(reason) = self.encoder.encode(&mut record) {
-            self.delivery.reject_input(origin, &reason);
-            return Ok(());
+        let origin = origin_of(parsed, input, number);
+        let topic = parsed.topic.as_deref();
+        let Sink { delivery, preparer, sender, .. } = self;
+        let mut send = |outcome: Outcome<'_>| sender.send(delivery, outcome, topic, origin);
+        match ahead.outcomes_of(parsed) {
+            Some(outcomes) => outcomes.replay(&mut send)?,
+            None => preparer.prepare(parsed, extra, ahead.read_at_ms, &mut send)?,
         }
 
-        let topic = parsed.topic.as_deref();
-        let Some(index) = self.delivery.route(topic, &record, origin.number) else { return Ok(()) };
-        if !self.delivery.send(index, record, &mut self.buffers, origin)? {
-            return Ok(());
-        }
-        if let Some(rate_limiter) = &mut self.rate_limiter {
-            rate_limiter.on_send(Instant::now());
-        }
-        if let Some(end) = &self.options.tee {
-            self.tee_buffer.extend_from_slice(value.unwrap_or_default());
-            self.tee_buffer.extend_from_slice(end);
+        let every = self.options.txn.as_ref().and_then(|txn| txn.every);
+        if every.is_some_and(|every| self.sender.uncommitted_records >= every) {
+            self.sender.uncommitted_records = 0;
+            self.delivery.commit()?;
         }
         Ok(())
     }
@@ -236,16 +219,17 @@ impl<'a> Sink<'a> {
                 |it: &InputRecord<'_>| options.topic.is_some() || it.topic == first.topic;
             let Some(parsed) = parsed.filter(has_target) else { continue };
 
-            let headers = headers_of(options, &self.encoder, &parsed, &[]);
-            let mut record = record_of(options, &parsed, &headers);
-            if self.encoder.encode(&mut record).is_err() {
-                continue;
-            }
-            match target.encode(&mut record, &mut self.buffers) {
-                Err(error) if matches!(error.kind, ToolErrorKind::RecordRejected) => continue,
-                encoded => encoded?,
-            };
-            target.expect(&record, origin_of(&parsed, input, number))?;
+            let origin = origin_of(&parsed, input, number);
+            let buffers = &mut self.sender.buffers;
+            self.preparer.prepare(&parsed, &[], None, &mut |outcome: Outcome<'_>| {
+                let Outcome::Record(record, _) = outcome else { return Ok(()) };
+                let mut record = *record;
+                match target.encode(&mut record, buffers) {
+                    Err(error) if matches!(error.kind, ToolErrorKind::RecordRejected) => Ok(()),
+                    Err(error) => Err(error),
+                    Ok(()) => target.expect(&record, origin),
+                }
+            })?;
         }
         Ok(())
     }
@@ -258,8 +242,8 @@ impl<'a> Sink<'a> {
     fn flush_outputs(&mut self) {
         self.delivery.tracker.flush();
         if let Some(stdout) = &self.stdout {
-            stdout.write(&self.tee_buffer);
-            self.tee_buffer.clear();
+            stdout.write(&self.sender.tee_buffer);
+            self.sender.tee_buffer.clear();
         }
     }
 
@@ -278,18 +262,18 @@ impl<'a> Sink<'a> {
 
     /// Returns whether `--rate` is set.
     pub fn has_rate(&self) -> bool {
-        self.rate_limiter.is_some()
+        self.sender.rate_limiter.is_some()
     }
 
     /// Returns when `--rate` allows the next record.
     pub fn next_due(&self) -> Option<Instant> {
-        self.rate_limiter.as_ref().map(|rate_limiter| rate_limiter.due)
+        self.sender.rate_limiter.as_ref().map(|rate_limiter| rate_limiter.due)
     }
 
     /// Returns whether to check for a signal before the next record. With `--rate` or after a
     /// commit, one buffer of input can take long to send.
     pub fn is_paced(&self) -> bool {
-        self.rate_limiter.is_some() || (self.options.txn.is_some() && !self.delivery.job.is_open())
+        self.has_rate() || (self.options.txn.is_some() && !self.delivery.job.is_open())
     }
 
     /// Waits until the next record may be sent. Returns whether a shutdown was requested.
@@ -323,48 +307,47 @@ impl<'a> Sink<'a> {
     }
 }
 
-/// Applies the flags to a parsed record.
-#[inline]
-fn record_of<'r>(
-    options: &'r Options,
-    parsed: &'r InputRecord<'_>,
-    headers: &'r [Header<'r>],
-) -> NewRecord<'r> {
-    let input_partition =
-        if options.has_partitioner { None } else { parsed.partition.and_then(PartitionIndex::new) };
-    let input_timestamp = if options.traffic.retimes { None } else { parsed.timestamp };
-    NewRecord {
-        key: parsed.key.as_deref().or(options.key.as_deref()),
-        value: parsed.value.as_deref().filter(|value| !(options.empty_is_null && value.is_empty())),
-        headers,
-        timestamp: options.timestamp.or(input_timestamp.map(WallMs)),
-        partition: options.partition.or(input_partition),
+impl Sender {
+    /// Sends a record, or reports why it is none. `Err` means that no more records can be sent.
+    fn send(
+        &mut self,
+        delivery: &mut Delivery<'_>,
+        outcome: Outcome<'_>,
+        topic: Option<&str>,
+        origin: Origin<'_>,
+    ) -> anyhow::Result<()> {
+        let (record, plain_value) = match outcome {
+            Outcome::Record(record, plain_value) => (record, plain_value),
+            Outcome::Mismatch(reason) => {
+                self.uncommitted_records += 1;
+                delivery.reject_input(origin, reason);
+                return Ok(());
+            }
+            Outcome::Unmapped(error) if error.kind.is_bad_record() => {
+                delivery.reject_input(origin, &error.message);
+                return Ok(());
+            }
+            Outcome::Unmapped(error) => return Err(Failure::from(error.clone()).into()),
+        };
+        self.uncommitted_records += 1;
+        let Some(index) = delivery.route(topic, record, origin.number) else { return Ok(()) };
+        if !delivery.send(index, *record, &mut self.buffers, origin)? {
+            return Ok(());
+        }
+        if let Some(rate_limiter) = &mut self.rate_limiter {
+            rate_limiter.on_send(Instant::now());
+        }
+        if let Some(end) = &delivery.options.tee {
+            self.tee_buffer.extend_from_slice(plain_value.unwrap_or_default());
+            self.tee_buffer.extend_from_slice(end);
+        }
+        Ok(())
     }
 }
 
 #[inline]
 fn origin_of<'r>(parsed: &InputRecord<'_>, input: &'r [u8], number: u64) -> Origin<'r> {
     Origin { partition: parsed.partition.and_then(PartitionIndex::new), number, input }
-}
-
-/// Returns the record's own headers, followed by those of `-H` and the `extra` ones.
-#[inline]
-fn headers_of<'r>(
-    options: &'r Options,
-    encoder: &RecordEncoder,
-    parsed: &'r InputRecord<'_>,
-    extra: &'r [Header<'r>],
-) -> Cow<'r, [Header<'r>]> {
-    // The mapper has added them.
-    let common = if options.pipeline.is_some() { &[][..] } else { &options.headers };
-    if parsed.headers.is_empty() && common.is_empty() {
-        return Cow::Borrowed(extra);
-    }
-    let own =
-        parsed.headers.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
-    let common = common.iter().map(|(name, value)| Header { key: name, value: value.as_deref() });
-    let all = own.chain(common).chain(extra.iter().copied());
-    Cow::Owned(all.filter(|header| !encoder.replaces(header)).collect())
 }
 
 #[cfg(test)]

@@ -95,6 +95,11 @@ impl CellConverter {
         }
     }
 
+    #[inline]
+    pub fn evidence(&self) -> [Evidence; 2] {
+        [self.decimal_mark.evidence(), self.date_order.evidence()]
+    }
+
     /// Notes the conventions that a cell of a later row reveals.
     pub fn observe(&mut self, cell_type: CellType, cell: &[u8]) {
         let Ok(cell) = str::from_utf8(cell).map(str::trim) else { return };
@@ -116,6 +121,9 @@ impl CellConverter {
         if cell_type == CellType::Other {
             return Ok(None);
         }
+        if cell_type == CellType::Number && self.is_standard_number(cell) {
+            return Ok(None);
+        }
         let Ok(text) = str::from_utf8(cell).map(str::trim) else { return Ok(None) };
         let converted = match cell_type {
             _ if text.is_empty() => Ok(None),
@@ -128,6 +136,21 @@ impl CellConverter {
             _ => dates::convert(text, cell_type, &mut self.date_order, self.time_zone.as_ref()),
         };
         converted.map_err(|reason| format!("'{}' {reason}", excerpt(text.as_bytes())))
+    }
+
+    /// Returns whether a number stays as it is, and says nothing new about the file.
+    fn is_standard_number(&self, cell: &[u8]) -> bool {
+        let is_digits = |text: &[u8]| !text.is_empty() && text.iter().all(u8::is_ascii_digit);
+        let unsigned = cell.strip_prefix(b"-").unwrap_or(cell);
+        let Some(point) = unsigned.iter().position(|byte| *byte == b'.') else {
+            return is_digits(unsigned);
+        };
+        let fraction = &unsigned[point + 1..];
+        // Three digits may be a group of thousands.
+        is_digits(&unsigned[..point])
+            && is_digits(fraction)
+            && fraction.len() != 3
+            && self.decimal_mark.has_confirmed(DecimalMark::Point as usize)
     }
 }
 
@@ -147,9 +170,9 @@ impl TimestampReader {
         }
     }
 
-    /// Makes dates fail if they depend on earlier ones, or could decide later ones.
-    pub fn forbid_inference(&mut self) {
-        self.date_order.may_infer = false;
+    #[inline]
+    pub fn evidence(&self) -> Evidence {
+        self.date_order.evidence()
     }
 
     /// Notes the date order that a later row reveals.
@@ -183,6 +206,9 @@ impl TimestampReader {
     }
 }
 
+/// What earlier cells have changed in a [`Convention`]. With equal evidence, a cell reads the same.
+pub(super) type Evidence = [bool; 4];
+
 /// Tracks which of two conventions a file follows. Each is an index into [`Readings`].
 #[derive(Clone)]
 struct Convention {
@@ -194,17 +220,26 @@ struct Convention {
     is_seen: [bool; 2],
     /// The convention under which an ambiguous cell was read.
     relied_on: Option<usize>,
-    may_infer: bool,
 }
 
 impl Convention {
     fn new(flags: [&'static str; 2], given: Option<usize>, default: Option<usize>) -> Convention {
-        Convention { flags, given, default, is_seen: [false; 2], relied_on: None, may_infer: true }
+        Convention { flags, given, default, is_seen: [false; 2], relied_on: None }
     }
 
     fn of_dates(locale: &CellLocale) -> Convention {
         let given = locale.date_order.map(|order| order as usize);
         Convention::new(["--date-order dmy", "--date-order mdy"], given, None)
+    }
+
+    #[inline]
+    fn evidence(&self) -> Evidence {
+        [self.is_seen[0], self.is_seen[1], self.relied_on == Some(0), self.relied_on == Some(1)]
+    }
+
+    /// Returns whether a cell that is valid only under this convention was seen, and is accepted.
+    fn has_confirmed(&self, index: usize) -> bool {
+        self.is_seen[index] && self.given.or(self.relied_on).is_none_or(|chosen| chosen == index)
     }
 
     fn observe(&mut self, readings: &Readings) {
@@ -227,7 +262,6 @@ impl Convention {
                 return Err(format!("does not match {}", self.flags[given]));
             }
             (Some(given), _) => given,
-            (None, _) if !self.may_infer => return Err("depends on other rows".to_owned()),
             (None, Some(only)) if self.relied_on.is_some_and(|earlier| earlier != only) => {
                 let flag = self.flags[only];
                 let earlier = self.flags[1 - only];

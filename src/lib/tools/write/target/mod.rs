@@ -13,6 +13,7 @@
 //! | Consumers expect a schema that the record lacks | `subjects`, `recent` |
 //!
 //! A guard sends its requests when the first record needs them, and none for later records.
+//! A new guard must also tell `Target::admits_unread` when it needs records.
 
 mod create;
 mod expiry;
@@ -33,7 +34,7 @@ use crate::client::{ClientError, ConfigEntry, NewRecord, Producer, TopicWriter};
 use crate::registry::serdes::RecordPart;
 use crate::schema::Schema;
 use crate::tools::{Endpoint, Reporter, ToolError};
-use crate::types::{Offset, PartitionIndex, TopicName};
+use crate::types::{Offset, PartitionIndex, TopicName, WallMs};
 pub use create::{CreateSpec, create_deleted_topics};
 use expiry::ExpiryCheck;
 pub use expiry::OnExpired;
@@ -47,7 +48,7 @@ pub(in crate::tools) use schemas_topic::find_registry_topic;
 use split_keys::SplitKeyCheck;
 pub use split_keys::SplitKeys;
 use subjects::SubjectEncoder;
-pub use subjects::{EncodeBuffers, Subjects};
+pub use subjects::{EncodeBuffers, KnownSubjects, Subjects};
 pub use targets::Targets;
 use topic::Topic;
 
@@ -210,6 +211,11 @@ impl<'a> Target<'a> {
         Ok(serializer.and_then(|serializer| serializer.schema()))
     }
 
+    /// Returns the subjects that [`Target::encode`] has found so far, without a request.
+    pub fn known_subjects(&self) -> KnownSubjects {
+        self.encoder.as_ref().map(SubjectEncoder::known).unwrap_or_default()
+    }
+
     /// Encodes a key or value that has no schema id with the topic's subject, if the topic is empty
     /// or its last records have ids. Call it before [`Target::admit`].
     ///
@@ -269,6 +275,21 @@ impl<'a> Target<'a> {
             check.check(&self.topic, record)?;
         }
         self.check_schema_ids(record, origin)
+    }
+
+    /// Returns whether a batch that keeps its partition passes every guard, whatever its records
+    /// contain. `first_time` is the timestamp of its first record. If not, each record must pass
+    /// [`Target::admit`], which is the only one that refuses.
+    pub(in crate::tools) fn admits_unread(&mut self, first_time: WallMs) -> bool {
+        let needs_records = self.checks_plain
+            || self.split_keys.checks_kept_keys()
+            || self.placement.checks_partitions()
+            || self.schemas_topic.is_some()
+            || self.rules.fingerprints.is_some();
+        if needs_records || !self.expiry.retains_batch(&mut self.topic, first_time) {
+            return false;
+        }
+        self.rules.schema_ids.as_ref().is_none_or(SchemaIdCheck::passes_any_id)
     }
 
     #[inline]

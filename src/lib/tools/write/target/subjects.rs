@@ -36,6 +36,11 @@ pub struct Subjects {
 #[derive(Debug, Default)]
 pub struct EncodeBuffers([Vec<u8>; 2]);
 
+/// The subjects that a target has found so far, by [`RecordPart`]. With them, other threads can do the
+/// work of [`Target::encode`](super::Target::encode), which then sees the schema ids.
+#[derive(Debug, Default)]
+pub struct KnownSubjects([Option<(Serializer, Scalars)>; 2]);
+
 pub(super) struct SubjectEncoder {
     subjects: Subjects,
     /// By [`RecordPart`].
@@ -75,9 +80,9 @@ impl SubjectEncoder {
         record: &mut NewRecord<'r>,
         EncodeBuffers([key_buffer, value_buffer]): &'r mut EncodeBuffers,
     ) -> Result<(), ToolError> {
-        for (part, bytes, buffer, scalars) in [
-            (RecordPart::Key, &mut record.key, key_buffer, Scalars::Typed),
-            (RecordPart::Value, &mut record.value, value_buffer, self.subjects.scalars),
+        for (part, bytes, buffer) in [
+            (RecordPart::Key, &mut record.key, key_buffer),
+            (RecordPart::Value, &mut record.value, value_buffer),
         ] {
             let Some(plain) = *bytes else { continue };
             if matches!(self.lookups[part as usize], Lookup::Plain)
@@ -85,6 +90,7 @@ impl SubjectEncoder {
             {
                 continue;
             }
+            let scalars = self.scalars(part);
             let Some(serializer) = self.serializer(topic, part)? else { continue };
             buffer.clear();
             if let Err(error) = serializer.encode(plain, scalars, buffer) {
@@ -95,6 +101,21 @@ impl SubjectEncoder {
             *bytes = Some(buffer);
         }
         Ok(())
+    }
+
+    pub fn known(&self) -> KnownSubjects {
+        let of = |part: RecordPart| match &self.lookups[part as usize] {
+            Lookup::Found(serializer) => Some((serializer.clone(), self.scalars(part))),
+            Lookup::NotStarted | Lookup::Started(_) | Lookup::Plain => None,
+        };
+        KnownSubjects([of(RecordPart::Key), of(RecordPart::Value)])
+    }
+
+    fn scalars(&self, part: RecordPart) -> Scalars {
+        match part {
+            RecordPart::Key => Scalars::Typed,
+            RecordPart::Value => self.subjects.scalars,
+        }
     }
 
     /// Returns the serializer for a part, unless it is written as it is.
@@ -111,6 +132,38 @@ impl SubjectEncoder {
             *lookup = found.map_or(Lookup::Plain, Lookup::Found);
         }
         Ok(if let Lookup::Found(serializer) = lookup { Some(serializer) } else { None })
+    }
+}
+
+impl KnownSubjects {
+    /// Returns whether there is nothing to encode.
+    pub fn is_empty(&self) -> bool {
+        self.0.iter().all(Option::is_none)
+    }
+
+    /// Encodes each part that matches its subject. The target rejects one that does not.
+    pub fn encode<'r>(
+        &self,
+        record: &mut NewRecord<'r>,
+        EncodeBuffers([key_buffer, value_buffer]): &'r mut EncodeBuffers,
+    ) {
+        for (part, bytes, buffer) in [
+            (RecordPart::Key, &mut record.key, key_buffer),
+            (RecordPart::Value, &mut record.value, value_buffer),
+        ] {
+            let (Some((serializer, scalars)), Some(plain)) = (&self.0[part as usize], *bytes)
+            else {
+                continue;
+            };
+            if names_schema(plain, record.headers, part) {
+                continue;
+            }
+            buffer.clear();
+            let encoded = serializer.encode(plain, *scalars, buffer);
+            if encoded.is_ok() {
+                *bytes = Some(buffer);
+            }
+        }
     }
 }
 
