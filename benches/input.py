@@ -2,6 +2,7 @@
 """Measures the speed and memory of `klog produce` for each input format, against a temporary broker on loopback.
 
 Needs free space of four times --size-mb in TMPDIR. The comparison with jq and kcat is skipped if either is missing.
+With --map, it measures what a map adds to a shipper of container logs instead.
 Exits with 1 if a target is missed.
 """
 
@@ -9,6 +10,7 @@ import argparse
 import json
 import os
 import re
+import resource
 import select
 import shlex
 import shutil
@@ -18,9 +20,11 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
 sys.path.append(str(Path(__file__).parent / "compare"))
@@ -42,6 +46,29 @@ class Input:
 class Result:
     mb_per_second: float
     private_mib: float
+
+
+@dataclass(frozen=True)
+class Cost:
+    seconds: float
+    cpu_seconds: float
+
+
+def cost_of(run: Callable[[], object]) -> Cost:
+    """Measures a function that runs a child process to its end."""
+    before, started = resource.getrusage(resource.RUSAGE_CHILDREN), time.monotonic()
+    run()
+    seconds, after = time.monotonic() - started, resource.getrusage(resource.RUSAGE_CHILDREN)
+    return Cost(seconds, after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime)
+
+
+def median_cost(costs: list[Cost]) -> Cost:
+    return Cost(statistics.median(cost.seconds for cost in costs), statistics.median(cost.cpu_seconds for cost in costs))
+
+
+def compare(cost: Cost, plain: Cost) -> str:
+    ratios = f"{cost.seconds / plain.seconds:.2f} and {cost.cpu_seconds / plain.cpu_seconds:.2f} times"
+    return f"{cost.seconds:.2f} s, {cost.cpu_seconds:.2f} s of CPU ({ratios})"
 
 
 def order(number: int) -> dict[str, object]:
@@ -150,14 +177,53 @@ def check_targets(binary: str, baseline: str | None, size_mb: float, path: Path)
         yield f"plain lines: {ratio:.2f} times as fast as the baseline, best of 5 (target: 0.95, allowing for noise)", ratio >= 0.95
 
 
+def ship(binary: str, flags: list[str], source: Input) -> Cost:
+    """Ships a container's log into a new broker, and checks that every record arrived."""
+    with broker(binary) as address:
+        klog = [binary, "-b", address]
+        subprocess.run([*klog, "topic", "create", TOPIC, "-q", "-p", "6"], check=True, stdout=subprocess.DEVNULL)
+        command = [*klog, "produce", TOPIC, "-q", "--follow", str(source.path), "-e", "--input", "cri", *flags]
+        with real_memory(2 * source.path.stat().st_size):
+            cost = cost_of(partial(subprocess.run, command, check=True, timeout=TIMEOUT_S))
+        stored = len(subprocess.check_output([*klog, "consume", TOPIC, "-e", "-f", "."]))
+    if stored != source.records:
+        raise SystemExit(f"stored {stored} of {source.records} records")
+    return cost
+
+
+def check_map(binary: str, baseline: str | None, size_mb: float, directory: Path) -> Iterator[tuple[str, bool]]:
+    path = directory / "shop_web-7d9f8_0b5a7c1e-3f2d-4c6b-9a8e-1d2c3b4a5f60" / "web" / "0.log"
+    path.parent.mkdir(parents=True)
+    prefix = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%f}000Z stdout F "
+    block = "".join(prefix + json.dumps(order(number), ensure_ascii=False) + "\n" for number in range(BLOCK_RECORDS)).encode()
+    blocks = max(1, round(size_mb * 1e6 / len(block)))
+    with path.open("wb") as file:
+        file.writelines(block for _ in range(blocks))
+    source = Input(path, blocks * BLOCK_RECORDS)
+
+    programs = {"klog": binary} | ({"baseline": baseline} if baseline else {})
+    variants = {"plain": [], "--map": ["--map", ".key = .headers.pod"]}
+    costs: dict[tuple[str, str], list[Cost]] = {(name, variant): [] for name in programs for variant in variants}
+    for _ in range(3):
+        for (name, variant), runs in costs.items():
+            runs.append(ship(programs[name], variants[variant], source))
+    medians = {key: median_cost(runs) for key, runs in costs.items()}
+    for (name, variant), cost in medians.items():
+        print(f"{name:<10}{variant:<8}{compare(cost, medians[name, 'plain'])}")
+    ratio = medians["klog", "--map"].seconds / medians["klog", "plain"].seconds
+    yield f"{source.records:,} lines of a container: --map takes {ratio:.2f} times as long (target: 1.5)", ratio <= 1.5
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", help="a release build of klog")
-    parser.add_argument("--baseline", help="an earlier build, to compare plain line mode with")
+    parser.add_argument("--baseline", help="an earlier build, to compare plain line mode or --map with")
+    parser.add_argument("--map", action="store_true", help="measure a container's shipper with and without --map")
     parser.add_argument("--size-mb", type=float, default=1000, help="size of the largest inputs (default: %(default)s)")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as directory:
-        targets = list(check_targets(args.binary, args.baseline, args.size_mb, Path(directory, "input")))
+        check = check_map if args.map else check_targets
+        targets = list(check(args.binary, args.baseline, args.size_mb, Path(directory, "input")))
     for text, is_met in targets:
         print("ok    " if is_met else "MISSED", text)
     return 0 if all(is_met for _, is_met in targets) else 1

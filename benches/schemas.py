@@ -3,6 +3,7 @@
 
 Run it with the Python that tests/clients/setup installs, by default ~/.cache/klog/clients/venv-serializers/bin/python.
 The comparison favors Confluent's consumer: its time excludes startup and printing, and klog's includes both.
+With --encode, it measures `klog produce` with and without a schema instead, which needs no Confluent client.
 Exits with 1 if a target is missed.
 """
 
@@ -18,12 +19,13 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
+from functools import partial
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from input import order
+from input import Cost, compare, cost_of, generate, median_cost, order
 
 TIMEOUT_S = 60
 BLOCK_RECORDS = 1000
@@ -158,6 +160,38 @@ def decoding(binary: str, kind: str, records: int, rounds: int) -> Target:
     return f"{kind}: {ours:,.0f} records/s, {ours / theirs:.1f} times Confluent's {theirs:,.0f} (target: 10)", ours >= 10 * theirs
 
 
+def write_orders(path: Path, layout: str, records: int) -> str:
+    block = generate(path, layout, 0)
+    return str(generate(path, layout, path.stat().st_size / 1e6 * records / block.records).path)
+
+
+def encoding(programs: dict[str, str], records: int, rounds: int) -> Iterator[Target]:
+    """Loads about this many records with each program, input format and schema. The programs take turns."""
+    kinds = ["avro", "protobuf"]
+    with local_cluster(programs["klog"], "-n", "1") as cluster, cluster.registry() as url:
+        lines, table = (write_orders(cluster.directory / layout, layout, records) for layout in ("lines", "csv"))
+        inputs = {"lines": ["-l", lines], "json": ["-l", lines, "--input", "json"], "csv": ["-l", table, "--input", "csv"]}
+        schemas = {"raw": "raw"}
+        for kind in kinds:
+            file_name, text = SCHEMA_FILES[kind]
+            schemas[kind] = str(cluster.directory / file_name)
+            Path(schemas[kind]).write_text(text)
+        costs: dict[tuple[str, str, str], list[Cost]] = {(name, form, kind): [] for form in inputs for kind in schemas for name in programs}
+        for _ in range(rounds):
+            for (name, form, kind), runs in costs.items():
+                cluster.run("topic", "create", kind, "-p", "1")
+                command = [programs[name], "produce", kind, "-q", *inputs[form], "--registry", url, "--value-schema", schemas[kind]]
+                runs.append(cost_of(partial(subprocess.run, command, env=cluster.env, check=True, timeout=TIMEOUT_S)))
+                cluster.run("topic", "delete", kind, "--yes")
+
+    medians = {key: median_cost(runs) for key, runs in costs.items()}
+    for (name, form, kind), cost in medians.items():
+        print(f"{name:<10}{form:<7}{kind:<10}{compare(cost, medians[name, form, 'raw'])}")
+    for kind in kinds:
+        ratio = medians["klog", "csv", kind].seconds / medians["klog", "json", kind].seconds
+        yield f"{kind}: CSV takes {ratio:.2f} times as long as JSON (target: 1.05, allowing for noise)", ratio <= 1.05
+
+
 def startup(binary: str, rounds: int) -> Target:
     times = []
     for _ in range(rounds):
@@ -210,14 +244,20 @@ def measure(binary: str, records: int, schemas: int, rounds: int) -> Iterator[Ta
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", help="a release build of klog")
-    parser.add_argument("--records", type=int, default=500_000, help="records to decode in each format (default: %(default)s)")
+    parser.add_argument("--records", type=int, default=500_000, help="records to encode or decode in each format (default: %(default)s)")
     parser.add_argument("--schemas", type=int, default=10_000, help="schemas to reload (default: %(default)s)")
     parser.add_argument("--rounds", type=int, default=3, help="each figure is the median of this many runs (default: %(default)s)")
+    parser.add_argument("--encode", action="store_true", help="measure the encoding of JSON and CSV")
+    parser.add_argument("--baseline", help="an earlier build, to compare --encode with")
     args = parser.parse_args()
-    if not find_spec("confluent_kafka"):
+    if args.encode:
+        targets = encoding({"klog": args.binary} | ({"baseline": args.baseline} if args.baseline else {}), args.records, args.rounds)
+    elif find_spec("confluent_kafka"):
+        targets = measure(args.binary, args.records, args.schemas, args.rounds)
+    else:
         parser.error("confluent_kafka is not installed; use the Python that tests/clients/setup installs")
     is_missed = False
-    for text, is_met in measure(args.binary, args.records, args.schemas, args.rounds):
+    for text, is_met in targets:
         print("ok    " if is_met else "MISSED", text, flush=True)
         is_missed |= not is_met
     return int(is_missed)
