@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use serde::de::{Deserializer, Visitor};
 
-use super::swar::{bytes_below, len_before, splat};
+use crate::schema::swar::{special_bytes, unescaped_len};
 
 /// The maximum nesting of arrays and objects.
 const DEPTH_MAX: usize = 512;
@@ -284,12 +284,6 @@ pub(super) fn is_whitespace(byte: u8) -> bool {
     matches!(byte, b' ' | b'\n' | b'\r' | b'\t')
 }
 
-/// Returns the number of bytes before the first quote, backslash or control character.
-#[inline(always)]
-pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
-    len_before(bytes, special_bytes)
-}
-
 /// Like [`unescaped_len`], but faster if the result is large.
 #[inline(never)]
 fn long_unescaped_len(bytes: &[u8]) -> usize {
@@ -300,12 +294,6 @@ fn long_unescaped_len(bytes: &[u8]) -> usize {
         |block: &&[u8; BLOCK_LEN]| !block.iter().fold(false, |any, byte| any | is_special(*byte));
     let len = bytes.as_chunks().0.iter().take_while(is_plain).count() * BLOCK_LEN;
     len + unescaped_len(&bytes[len..])
-}
-
-/// Flipping one bit turns the quote into the space, right above the control characters.
-#[inline(always)]
-fn special_bytes(word: u64) -> u64 {
-    bytes_below(word ^ splat(b'"' ^ b' '), b' ' + 1) | bytes_below(word ^ splat(b'\\'), 1)
 }
 
 /// Like [`str::from_utf8`], but long input is validated with vector instructions.

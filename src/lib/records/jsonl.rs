@@ -6,6 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::json;
 use super::record::{InputRecord, RecordView};
+use crate::schema::swar::unescaped_len;
 
 /// Which fields are written as nested JSON instead of strings, if they are valid JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -207,7 +208,7 @@ pub(super) fn write_string(out: &mut Vec<u8>, text: &str) {
 /// Appends the content of a JSON string.
 pub(super) fn write_escaped(out: &mut Vec<u8>, mut bytes: &[u8]) {
     loop {
-        let (plain, rest) = bytes.split_at(json::unescaped_len(bytes));
+        let (plain, rest) = bytes.split_at(unescaped_len(bytes));
         out.extend_from_slice(plain);
         let Some((&byte, rest)) = rest.split_first() else { return };
         bytes = rest;

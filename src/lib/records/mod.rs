@@ -20,7 +20,6 @@ pub mod output;
 pub mod payload;
 pub mod periods;
 pub mod record;
-mod swar;
 pub mod terminal;
 pub mod text;
 pub mod time;

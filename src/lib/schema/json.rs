@@ -7,6 +7,7 @@ use std::fmt;
 use serde::de::{Error as _, IgnoredAny};
 
 use super::error::excerpt;
+use super::swar::unescaped_len;
 use super::{DataError, SchemaError};
 use crate::types::text::trim_boms;
 
@@ -277,7 +278,7 @@ impl<'a> Tokens<'a> {
         let text = self.text;
         let start = self.at;
         let rest = &text.as_bytes()[start..];
-        let len = plain_len(rest);
+        let len = unescaped_len(rest);
         if rest.get(len) == Some(&b'"') {
             self.at += len + 1;
             return Ok(Cow::Borrowed(&text[start..start + len]));
@@ -352,12 +353,6 @@ impl<'a> Tokens<'a> {
     fn rest(&self) -> &'a [u8] {
         &self.text.as_bytes()[self.at..]
     }
-}
-
-/// Returns the number of bytes before the first quote, backslash or control character.
-#[inline(always)]
-fn plain_len(bytes: &[u8]) -> usize {
-    bytes.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..b' ')).unwrap_or(bytes.len())
 }
 
 #[cfg(test)]

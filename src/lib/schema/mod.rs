@@ -16,6 +16,7 @@ mod json;
 mod json_schema;
 mod marks;
 mod protobuf;
+pub(crate) mod swar;
 
 #[cfg(test)]
 mod tests;

@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use super::envelope;
 use crate::records::json::{self, Scanner};
 use crate::records::record::InputRecord;
+use crate::schema::swar::unescaped_len;
 
 /// Strings are searched in blocks of this many bytes, one for each bit of a mask.
 const BLOCK_LEN: usize = 64;
@@ -173,7 +174,7 @@ impl<'a> Fields<'a> {
     #[inline(always)]
     fn plain_string(&mut self) -> Option<&'a [u8]> {
         let [b'"', text @ ..] = self.rest else { return None };
-        let (content, [b'"', rest @ ..]) = text.split_at(json::unescaped_len(text)) else {
+        let (content, [b'"', rest @ ..]) = text.split_at(unescaped_len(text)) else {
             return None;
         };
         self.rest = rest;

@@ -5,7 +5,7 @@
 use csv::ByteRecord;
 use memchr::{memchr, memchr_iter, memchr3};
 
-use crate::records::swar::{bytes_below, len_before, splat};
+use crate::schema::swar::{bytes_below, len_before, splat};
 use crate::types::text::bom_len;
 
 /// The most cells of a row. A cell takes eight bytes of memory even if it is empty.

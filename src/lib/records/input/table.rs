@@ -8,10 +8,10 @@ use super::cells::{CellConverter, Evidence, TableSchema, TimestampReader};
 use super::header::Header;
 use super::rows::{CELLS_MAX, RowReader, cell_spans, filled_width, padding_len, read_row};
 use super::{FieldMapping, InputError, ParseStep, Warnings};
-use crate::records::json::unescaped_len;
 use crate::records::jsonl::{write_escaped, write_string};
 use crate::records::text::count_of;
 use crate::schema::CellType;
+use crate::schema::swar::unescaped_len;
 use crate::types::text::bom_len;
 
 /// The number of rows that are examined for the decimal mark and the date order before the first is

@@ -10,7 +10,7 @@ use memchr::memmem::Finder;
 
 use super::expr::{Computation, Expr, Kind, Literal};
 use crate::records::json::{self, Observer, Scanner};
-use crate::records::swar::splat;
+use crate::schema::swar::splat;
 
 /// With more strings to search for, parsing is faster.
 const LITERALS_MAX: usize = 4;

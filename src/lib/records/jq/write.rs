@@ -6,7 +6,8 @@ use super::number::{Number, may_be_respelled};
 use super::text::Text;
 use super::value::exception::Outcome;
 use super::value::{Array, Object, Value};
-use crate::records::{json, jsonl};
+use crate::records::jsonl;
+use crate::schema::swar::unescaped_len;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
@@ -179,7 +180,7 @@ impl Writer {
         }
         self.out.push(b'"');
         let mut rest = text.as_bytes();
-        if json::unescaped_len(rest) == rest.len() && !rest.contains(&0x7f) {
+        if unescaped_len(rest) == rest.len() && !rest.contains(&0x7f) {
             self.out.extend_from_slice(rest);
         } else {
             // jq escapes these three differently from `-J`.

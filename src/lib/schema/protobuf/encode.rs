@@ -28,13 +28,12 @@ pub(super) fn encode(
     if scalars != Scalars::CsvCells || json.members().is_empty() {
         return encoder.encode_message(message, &json, 0);
     }
-    let typed = json.members().iter().map(|(name, cell)| {
-        match message.by_name.get(&**name).zip(cell.as_str()) {
-            Some((position, cell)) => {
-                (name.clone(), typed_cell(types, &message.fields[*position], cell))
-            }
-            None => (name.clone(), cell.clone()),
-        }
+    let typed = json.members().iter().enumerate().map(|(index, (name, cell))| {
+        let cell = match message.position_of_name(name, index).zip(cell.as_str()) {
+            Some((position, cell)) => typed_cell(types, &message.fields[position], cell),
+            None => cell.clone(),
+        };
+        (name.clone(), cell)
     });
     encoder.encode_message(message, &Json::Object(typed.collect()), 0)
 }
@@ -42,17 +41,17 @@ pub(super) fn encode(
 /// Converts a CSV cell. An empty one leaves its field unset. Numbers can stay strings, as anywhere
 /// in Protobuf's JSON.
 fn typed_cell<'a>(types: &Types, field: &Field, cell: &'a str) -> Json<'a> {
-    let text = Json::String(cell.trim().into());
+    let text = || Json::String(cell.trim().into());
     match (&field.kind, types.of(field)) {
         _ if cell.is_empty() && field.shape != Shape::Required => Json::Null,
-        _ if field.is_repeated() => Json::try_parse(cell).unwrap_or(text),
+        _ if field.is_repeated() => Json::try_parse(cell).unwrap_or_else(text),
         (_, Some(wrapper)) if wrapper.form == JsonForm::Unwrapped => {
             typed_cell(types, &wrapper.fields[0], cell)
         }
-        (Kind::Message(_) | Kind::Enum(_), _) => Json::try_parse(cell).unwrap_or(text),
-        (Kind::Bool, _) => boolean_cell(cell.trim()).map_or(text, Json::Bool),
+        (Kind::Message(_) | Kind::Enum(_), _) => Json::try_parse(cell).unwrap_or_else(text),
+        (Kind::Bool, _) => boolean_cell(cell.trim()).map_or_else(text, Json::Bool),
         (Kind::String, _) => Json::String(cell.into()),
-        _ => text,
+        _ => text(),
     }
 }
 
@@ -115,14 +114,14 @@ impl Encoder<'_> {
         let mut oneofs = BTreeMap::new();
         let mut unknown = Vec::new();
 
-        for (name, json) in members {
+        for (index, (name, json)) in members.enumerate() {
             if name == UNKNOWN_FIELDS {
                 unknown.extend(unknown_fields(json)?);
                 continue;
             }
             let invalid =
                 |expected: String, found: &str| DataError::new(expected, found).in_field(name);
-            let Some(&position) = message.by_name.get(&**name) else {
+            let Some(position) = message.position_of_name(name, index) else {
                 if self.scalars.omits_unknown(json) {
                     continue;
                 }

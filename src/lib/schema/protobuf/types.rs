@@ -139,6 +139,16 @@ macro_rules! convert_field {
 }
 
 impl MessageType {
+    /// Returns the position in `fields` of the field with this name or JSON name. Most input has
+    /// the order of the schema, so that the position is the `usual` one.
+    #[inline]
+    pub fn position_of_name(&self, name: &str, usual: usize) -> Option<usize> {
+        if self.fields.get(usual).is_some_and(|field| field.name == name) {
+            return Some(usual);
+        }
+        self.by_name.get(name).copied()
+    }
+
     /// Returns the position in `fields` of the field with this number.
     #[inline]
     pub fn position_of(&self, number: u32) -> Option<usize> {
