@@ -14,3 +14,4 @@ mod retention;
 mod schemas;
 mod selection;
 mod transform;
+mod unread_batches;

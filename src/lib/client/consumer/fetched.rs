@@ -11,6 +11,8 @@ use crate::protocol::records::{
     BatchHeader, BatchView, Compression, ControlType, DecompressedBatch, Headers, Record,
     RecordError, TimestampType, split_batches,
 };
+#[cfg(feature = "console")]
+use crate::protocol::records::{CompressedRecords, declared_zstd_len};
 use crate::types::{
     LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition, WallMs, limits,
 };
@@ -319,6 +321,19 @@ impl<'a> StoredBatch<'a> {
         }
     }
 
+    /// Like [`FetchedBatch::compressed`], if the headers tell all of that without the records.
+    #[cfg(feature = "console")]
+    pub(crate) fn compressed(&self) -> Option<CompressedRecords<'a>> {
+        let header = self.batch.header();
+        // Some producers do not set the maximum.
+        let has_times = (0..=header.max_timestamp).contains(&header.base_timestamp);
+        if !has_times || header.attributes.compression() != Ok(Compression::Zstd) {
+            return None;
+        }
+        let payload = self.batch.payload();
+        reusable(header, payload, declared_zstd_len(payload)?, self.fetched.from)
+    }
+
     /// Decompresses the records.
     pub fn decompress(self) -> Result<FetchedBatch<'a>, ClientError> {
         let header = self.batch.header();
@@ -378,26 +393,10 @@ impl FetchedBatch<'_> {
         self.unpacked.bytes().len()
     }
 
-    /// Returns the records as they were fetched, if a producer may send them like that. That
-    /// excludes a batch that starts before the position, or that the broker has changed.
+    /// Returns the records as they were fetched, if a producer may send them like that.
     #[cfg(feature = "console")]
-    pub(crate) fn compressed(&self) -> Option<crate::protocol::records::CompressedRecords<'_>> {
-        let header = self.unpacked.header();
-        let is_as_produced = self.info.timestamp_type == TimestampType::CreateTime
-            && !self.info.control
-            && !header.attributes.has_delete_horizon()
-            && header.last_offset_delta.checked_add(1) == Some(header.records_count);
-        let is_reusable = is_as_produced
-            && self.info.compression != Compression::None
-            && header.base_offset >= self.from.get();
-        is_reusable.then_some(crate::protocol::records::CompressedRecords {
-            bytes: self.compressed,
-            compression: self.info.compression,
-            uncompressed_len: self.bytes_len(),
-            records_count: header.records_count,
-            base_timestamp: header.base_timestamp,
-            max_timestamp: header.max_timestamp,
-        })
+    pub(crate) fn compressed(&self) -> Option<CompressedRecords<'_>> {
+        reusable(self.unpacked.header(), self.compressed, self.bytes_len(), self.from)
     }
 
     /// Returns `None` for a record before the consumer's position.
@@ -427,6 +426,33 @@ impl FetchedBatch<'_> {
             error,
         )
     }
+}
+
+/// Returns `None` for a batch that is not compressed, that starts before the position `from`, or
+/// that the broker has changed.
+#[cfg(feature = "console")]
+fn reusable<'a>(
+    header: &BatchHeader,
+    bytes: &'a [u8],
+    uncompressed_len: usize,
+    from: Offset,
+) -> Option<CompressedRecords<'a>> {
+    let compression = header.attributes.compression().ok()?;
+    let is_as_produced = header.attributes.timestamp_type() == TimestampType::CreateTime
+        && !header.attributes.is_control()
+        && !header.attributes.has_delete_horizon()
+        && header.records_count > 0
+        && header.last_offset_delta == header.records_count - 1;
+    let is_reusable =
+        is_as_produced && compression != Compression::None && header.base_offset >= from.get();
+    is_reusable.then_some(CompressedRecords {
+        bytes,
+        compression,
+        uncompressed_len,
+        records_count: header.records_count,
+        base_timestamp: header.base_timestamp,
+        max_timestamp: header.max_timestamp,
+    })
 }
 
 fn corrupt(tp: &TopicPartition, at: Offset, error: RecordError) -> ClientError {

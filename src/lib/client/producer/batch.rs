@@ -87,6 +87,15 @@ impl Batch {
         self.sequence.plus(self.records_count)
     }
 
+    /// Returns whether all records can be read, which [`Self::split`] needs. A copy may pass on a
+    /// compressed batch without having read them.
+    pub(super) fn is_readable(&self) -> bool {
+        let batch = BatchView::first(&self.bytes).expect("a sealed batch is valid");
+        let Ok(unpacked) = batch.decompress(limits::UNCOMPRESSED_BYTES_MAX) else { return false };
+        let count = unpacked.records().try_fold(0, |count, record| record.map(|_| count + 1));
+        count == Ok(self.records_count)
+    }
+
     /// Splits the batch into two non-empty parts. `is_second` selects the second part's records by
     /// index. The first part keeps the memory charge.
     pub(super) fn split(
@@ -204,5 +213,44 @@ pub(super) fn visit(bytes: &[u8], mut visitor: impl FnMut(i32, i64, &NewRecord<'
             partition: None,
         };
         visitor(nth, timestamp, &visited);
+    }
+}
+
+#[cfg(all(test, feature = "console"))]
+mod tests {
+    use super::*;
+    use crate::protocol::records::{CompressedRecords, Compression};
+
+    fn sealed(bytes: &[u8], records_count: i32) -> Batch {
+        let records = CompressedRecords {
+            bytes,
+            compression: Compression::Zstd,
+            uncompressed_len: 0,
+            records_count,
+            base_timestamp: 0,
+            max_timestamp: 0,
+        };
+        let open = OpenBatch {
+            builder: BatchBuilder::of_compressed(&records),
+            tags: Vec::new(),
+            next_tag: 0,
+            waiters: Vec::new(),
+            opened: Instant::now(),
+            charged: 0,
+            job: None,
+        };
+        Batch::seal(open, None, Sequence::ZERO)
+    }
+
+    #[test]
+    fn a_malformed_compressed_batch_is_not_split() {
+        let options = BatchOptions { compression: Compression::Zstd, ..BatchOptions::default() };
+        let mut builder = BatchBuilder::new(options);
+        builder.append(0, None, Some(&[7; 1000]), &[]).expect("fits");
+        let bytes = builder.finish();
+        let payload = BatchView::first(&bytes).expect("is valid").payload();
+        assert!(sealed(payload, 1).is_readable());
+        assert!(!sealed(payload, 2).is_readable());
+        assert!(!sealed(b"garbage", 1).is_readable());
     }
 }

@@ -109,7 +109,7 @@ impl Sender {
                 self.complete(tp, batch, RecordMetadata { base_offset: None, append_time: None })
             }
             ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge
-                if batch.records_count > 1 =>
+                if batch.records_count > 1 && batch.is_readable() =>
             {
                 // Without a lower limit, every later batch would also be sent once per split.
                 if let Some(topic) = lock(&self.accumulator.topics).get(&tp.topic) {
@@ -118,7 +118,7 @@ impl Sender {
                 self.split_in_half(tp, batch, was_in_doubt);
             }
             ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp
-                if rejects_some_records(&batch, &partition) =>
+                if rejects_some_records(&batch, &partition) && batch.is_readable() =>
             {
                 match self.after_failure {
                     AfterFailure::Continue if !was_in_doubt => {

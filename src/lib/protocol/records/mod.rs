@@ -48,6 +48,8 @@ pub use header::{
 };
 pub use legacy::is_old_message;
 pub use record::{Header, Headers, Record, RecordIter, ends_inside_field};
+#[cfg(feature = "console")]
+pub(crate) use zstandard::declared_zstd_len;
 
 /// An error from parsing a batch or a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -90,6 +90,16 @@ pub(super) fn decompress(bytes: &[u8], bytes_max: usize) -> Result<Vec<u8>, Reco
     Ok(out)
 }
 
+/// Returns the uncompressed size, if `bytes` is one frame that declares it. The Java client's frames
+/// do not.
+#[cfg(feature = "console")]
+pub(crate) fn declared_zstd_len(bytes: &[u8]) -> Option<usize> {
+    if zstd_safe::find_frame_compressed_size(bytes) != Ok(bytes.len()) {
+        return None;
+    }
+    usize::try_from(zstd_safe::get_frame_content_size(bytes).ok()??).ok()
+}
+
 /// Returns a lower bound of the window size, if `bytes` is one frame that declares an acceptable
 /// window but no size (RFC 8878, 3.1.1.1).
 fn window_of_single_frame(bytes: &[u8]) -> Option<usize> {
@@ -161,6 +171,18 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    #[cfg(feature = "console")]
+    fn only_a_single_frame_declares_the_size() {
+        let mut frame = Vec::new();
+        compress(None, &text(5000), &mut frame);
+        assert_eq!(declared_zstd_len(&frame), Some(5000));
+        assert_eq!(declared_zstd_len(&frame.repeat(2)), None);
+        assert_eq!(declared_zstd_len(&frame[..frame.len() - 1]), None);
+        let streamed = zstd::encode_all(&text(150_000)[..], 3).expect("compresses");
+        assert_eq!(declared_zstd_len(&streamed), None);
     }
 
     #[test]

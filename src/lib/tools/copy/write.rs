@@ -1,6 +1,7 @@
 //! Transforms fetched records, has their target check them and passes them to the job.
 //!
-//! A compressed batch whose records all stay as they are is sent without compressing it again.
+//! A compressed batch whose records all stay as they are is sent without compressing it again. It
+//! is not even decompressed if no transform and no guard needs its records.
 
 use std::ops::ControlFlow;
 
@@ -11,7 +12,7 @@ use super::routes::Route;
 use super::{Copier, Transform, Transformed, source_truncated};
 use crate::client::{
     ClientError, CompressedRecords, Compression, ConsumerRecord, Fetched, FetchedBatch, Header,
-    NO_TIMESTAMP, NewRecord,
+    NO_TIMESTAMP, NewRecord, StoredBatch,
 };
 use crate::records::record::{HeaderView, InputRecord, RecordView};
 use crate::tools::write::job::Job;
@@ -61,7 +62,6 @@ struct Held<'b> {
     records: CompressedRecords<'b>,
     first_offset: Option<Offset>,
     count: usize,
-    bytes_len: usize,
 }
 
 impl Copier<'_> {
@@ -148,10 +148,32 @@ impl FetchWriter<'_, '_> {
             return self.write_groups(transform);
         }
         let fetched = self.fetched;
-        for batch in fetched.batches() {
-            self.write_batch(&batch.map_err(Stop::Corrupt)?, transform.as_deref_mut())?;
+        for stored in fetched.stored_batches() {
+            let stored = stored.map_err(Stop::Corrupt)?;
+            if transform.is_none() && self.write_unread(&stored)? {
+                continue;
+            }
+            let batch = stored.decompress().map_err(Stop::Corrupt)?;
+            self.write_batch(&batch, transform.as_deref_mut())?;
         }
         Ok(())
+    }
+
+    /// Sends a batch without decompressing it. Returns false if its records are needed.
+    fn write_unread(&mut self, batch: &StoredBatch<'_>) -> Result<bool, Stop> {
+        let Some(records) = batch.compressed() else { return Ok(false) };
+        let offsets = batch.offsets();
+        if offsets.end > self.end || !self.is_worth_reusing(&records) {
+            return Ok(false);
+        }
+        if !self.route.target.admits_unread(WallMs(records.base_timestamp)) {
+            return Ok(false);
+        }
+        // With check.crcs=false, damage would otherwise get a valid CRC from the producer.
+        if batch.view().check_crc().is_err() {
+            return Ok(false);
+        }
+        self.push_compressed(&records, offsets.start)
     }
 
     fn write_groups(&mut self, transform: &mut dyn Transform) -> Result<(), Stop> {
@@ -249,16 +271,11 @@ impl FetchWriter<'_, '_> {
             return Err(stop);
         }
 
-        if let Some(Held { records, first_offset: Some(first), count, bytes_len }) = &held
+        if let Some(Held { records, first_offset: Some(first), count }) = &held
             && *count as i64 == i64::from(records.records_count)
+            && self.push_compressed(records, *first)?
         {
-            let writer = self.route.target.writer();
-            let partition = self.fetched.tp().partition;
-            let tag = first.get().unsigned_abs();
-            let sent = self.job.send_compressed(writer, (records, *bytes_len), partition, tag);
-            if sent.map_err(Stop::Failed)? {
-                return Ok(());
-            }
+            return Ok(());
         }
         self.release(batch, held)
     }
@@ -369,13 +386,25 @@ impl FetchWriter<'_, '_> {
         send(self.job, writer, &new.record, (self.fetched.tp(), source), flags)
             .map_err(Stop::Failed)
     }
+
+    /// Returns false if the records must be sent one by one.
+    fn push_compressed(
+        &mut self,
+        records: &CompressedRecords<'_>,
+        first: Offset,
+    ) -> Result<bool, Stop> {
+        let writer = self.route.target.writer();
+        let partition = self.fetched.tp().partition;
+        let tag = first.get().unsigned_abs();
+        self.job.send_compressed(writer, records, partition, tag).map_err(Stop::Failed)
+    }
 }
 
 impl<'b> Held<'b> {
     fn new(records: CompressedRecords<'b>) -> Held<'b> {
         // Some producers leave the header's timestamp wrong, and retention depends on it.
         let records = CompressedRecords { max_timestamp: NO_TIMESTAMP.0, ..records };
-        Held { records, first_offset: None, count: 0, bytes_len: 0 }
+        Held { records, first_offset: None, count: 0 }
     }
 
     /// Returns false if compaction has removed a record before this one.
@@ -386,7 +415,6 @@ impl<'b> Held<'b> {
             return false;
         }
         self.count += 1;
-        self.bytes_len += record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len);
         let timestamp = record.timestamp.unwrap_or(NO_TIMESTAMP);
         self.records.max_timestamp = self.records.max_timestamp.max(timestamp.0);
         true

@@ -66,7 +66,7 @@ pub struct RestoreParams<'a> {
 pub struct RestoreSummary {
     /// The number of records that this run has written.
     pub records: u64,
-    /// The size of their keys and values.
+    /// Their uncompressed size.
     pub bytes: u64,
     /// The number of groups whose offsets it has set.
     pub groups: usize,

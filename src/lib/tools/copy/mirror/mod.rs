@@ -73,7 +73,7 @@ pub struct MirrorOptions<'a> {
 pub struct MirrorSummary {
     /// The number of records that the target acknowledged.
     pub records: u64,
-    /// The total size of the keys and values sent.
+    /// The uncompressed size of the records that were sent.
     pub bytes: u64,
     /// The number of groups whose offsets changed in the target.
     pub groups: usize,

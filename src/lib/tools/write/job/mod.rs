@@ -65,7 +65,8 @@ pub struct JobParams {
 pub struct Totals {
     /// The number of acknowledged records.
     pub records: u64,
-    /// The size of the keys and values that were sent.
+    /// The size of the keys and values that were sent. A compressed batch that is sent as it is
+    /// counts with its whole uncompressed size.
     pub bytes: u64,
     /// The number of acknowledged dead letters, which the other totals leave out.
     pub dead_letters: u64,
@@ -199,12 +200,11 @@ impl<'a> Job<'a> {
         Ok(pushed)
     }
 
-    /// Sends a compressed batch as it is. Its keys and values have `bytes_len` bytes. Returns false
-    /// if its records must be sent one by one.
+    /// Sends a compressed batch as it is. Returns false if its records must be sent one by one.
     pub(crate) fn send_compressed(
         &mut self,
         writer: &mut TopicWriter,
-        (records, bytes_len): (&CompressedRecords<'_>, usize),
+        records: &CompressedRecords<'_>,
         partition: PartitionIndex,
         first_tag: u64,
     ) -> Result<bool, ToolError> {
@@ -213,7 +213,8 @@ impl<'a> Job<'a> {
         if !matches!(pushed, Ok(true)) {
             return Ok(false);
         }
-        self.activity.on_sent(records.records_count.unsigned_abs().into(), bytes_len);
+        let count = records.records_count.unsigned_abs().into();
+        self.activity.on_sent(count, records.uncompressed_len);
         self.pace(records.uncompressed_len)?;
         Ok(true)
     }

@@ -58,6 +58,22 @@ impl ExpiryCheck {
         }
         Ok(())
     }
+
+    /// Returns whether retention spares a batch that has a record with this timestamp. Its other
+    /// records may be older, because a broker deletes no batch before its newest record expires.
+    pub fn retains_batch(&self, topic: &mut Topic<'_>, time: WallMs) -> bool {
+        let age_ms = now_ms().saturating_sub(time.0);
+        if self.passed_ms.contains(&time.0) || age_ms < AGE_MIN_MS {
+            return true;
+        }
+        let Ok(entries) = topic.configs() else { return false };
+        target_retention_ms(entries).is_none_or(|ms| !expires(age_ms, ms))
+    }
+}
+
+/// The brokers' next retention check also deletes a record that is about to expire.
+fn expires(age_ms: i64, retention_ms: i64) -> bool {
+    age_ms > retention_ms - (retention_ms / 10).min(CHECK_INTERVAL_MS)
 }
 
 /// Returns the timestamps that pass like this one.
@@ -68,8 +84,7 @@ fn check_age(
 ) -> Result<Range<i64>, ToolError> {
     let nearby = time.0..time.0.saturating_add(AGE_MIN_MS);
     let age_ms = now_ms().saturating_sub(time.0);
-    // The brokers' next retention check also deletes a record that is about to expire.
-    let is_expired = |ms: &i64| age_ms > ms - (ms / 10).min(CHECK_INTERVAL_MS);
+    let is_expired = |ms: &i64| expires(age_ms, *ms);
     if age_ms < AGE_MIN_MS
         || !target_retention_ms(topic.configs()?).as_ref().is_some_and(is_expired)
     {

@@ -7,13 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use super::schemas_topic::{find_registry_topic, schemas_by_id};
+use super::schemas_topic::{find_registry_topic, lacks_registry_topic, schemas_by_id};
 use crate::client::{Header, NewRecord};
 use crate::registry::serdes::RecordPart;
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
 
 /// How long an id counts as unused before a registry's topic is read again.
 pub(super) const RELOAD_AFTER: Duration = Duration::from_secs(30);
+/// How long the target counts as having no registry, and how long it may take to say so.
+const NO_REGISTRY_FOR: Duration = Duration::from_secs(1);
 
 /// Compares the schema ids of records in the registries of two clusters. Clones share what they
 /// have read.
@@ -31,6 +33,8 @@ struct Registries<'a> {
     loaded_at: Option<Instant>,
     /// Why a cluster has refused to serve its registry's topic.
     denial: Option<ToolError>,
+    /// Whether the target is known to have no registry, and when to ask again.
+    lacks_registry: Option<(bool, Instant)>,
 }
 
 impl<'a> SchemaIdCheck<'a> {
@@ -43,6 +47,7 @@ impl<'a> SchemaIdCheck<'a> {
             absent: BTreeSet::new(),
             loaded_at: None,
             denial: None,
+            lacks_registry: None,
         })))
     }
 
@@ -56,6 +61,20 @@ impl<'a> SchemaIdCheck<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Returns whether the target has no registry, so that no id can mean another schema there.
+    pub(super) fn passes_any_id(&self) -> bool {
+        let mut registries = self.0.borrow_mut();
+        if let Some((lacks, until)) = registries.lacks_registry
+            && Instant::now() < until
+        {
+            return lacks;
+        }
+        let lacks = lacks_registry_topic(registries.to, NO_REGISTRY_FOR);
+        let valid_for = if lacks { NO_REGISTRY_FOR } else { RELOAD_AFTER };
+        registries.lacks_registry = Some((lacks, Instant::now() + valid_for));
+        lacks
     }
 }
 

@@ -129,6 +129,14 @@ pub(in crate::tools) fn find_registry_topic(
     }
 }
 
+/// Returns whether the cluster says in time that it has no registry's topic.
+pub(super) fn lacks_registry_topic(endpoint: Endpoint<'_>, within: std::time::Duration) -> bool {
+    let Ok(name) = TopicName::new(SCHEMAS_TOPIC) else { return false };
+    let request = endpoint.client.refresh_topic(&name, false);
+    let found = endpoint.wait(async { tokio::time::timeout(within, request).await });
+    matches!(found, Ok(Err(error)) if is_unknown_topic(&error))
+}
+
 /// Fails if `target` is the registry's topic and the records of `source` would overwrite one of its
 /// schema ids, subject versions, configs or modes.
 /// `hint` is the suggested fix. Sends no request for other topics.

@@ -44,6 +44,11 @@ impl SplitKeyCheck {
         SplitKeyCheck { tracked, sources: HashMap::new() }
     }
 
+    /// Returns whether the keys of records that keep their partition matter.
+    pub fn checks_kept_keys(&self) -> bool {
+        self.tracked == SplitKeys::All
+    }
+
     /// Fails if two source partitions have had this key, unless all its records keep their
     /// partition. `moves` is whether this record is partitioned again.
     #[inline]
