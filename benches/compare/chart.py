@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws klog's advantage over its peers as an SVG bar chart, from the JSON files that `run` saves."""
+"""Draws klog's advantage over its peers as an SVG bar chart, from the JSON files that `durability.py` and `run` save."""
 
 import argparse
 import json
@@ -8,9 +8,10 @@ from html import escape
 from pathlib import Path
 
 from rows import ROWS
+from shapes import SHAPES
 
 ROOT = Path(__file__).resolve().parents[2]
-WIDTH, LEFT, RIGHT, LINE = 760, 270, 700, 22
+WIDTH, LEFT, RIGHT, LINE = 800, 310, 740, 22
 # The chart has its own background, because a page's theme can differ from the system's.
 STYLE = """text { font: 13px system-ui, sans-serif; fill: #1f2328 } .heading { font-weight: 600 }
 .page { fill: #fff } .better { fill: #0969da } .worse { fill: #bc4c00 } line { stroke: #8c959f; opacity: .35 }
@@ -21,14 +22,19 @@ def figure_of(row: str) -> str:
     return f"{ROWS[row].title}, {ROWS[row].figures[0].unit}"
 
 
+# heading -> the comparison of durability.py, and its loads
+WRITES = [name for name, shape in SHAPES.items() if not shape.rate and not shape.fetched_batches]
+DURABILITY = {
+    "Throughput with syncs, relative to Apache Kafka with flush.messages=1": ("klog beside kafka-synced", WRITES),
+    "Throughput without syncs, relative to Apache Kafka's default": ("klog-cached beside kafka", WRITES),
+    "Throughput with both defaults: klog syncs, and Kafka does not": ("klog beside kafka", [*WRITES, "fetch"]),
+}
 # (heading, peer) -> label -> figure
 SECTIONS = {
-    ("Broker throughput, relative to Apache Kafka, which does not sync", "Kafka"): {
+    ("Throughput with acks=1 and of large fetches, relative to Apache Kafka", "Kafka"): {
         "Produce, single records, acks=1": "produce-1x100B, requests/s",
         "Produce, 16 KiB, acks=1": "produce-16KiB, MB/s",
         "Produce, 1 MB, acks=1": "produce-1MB, MB/s",
-        "Produce, one at a time, acks=all": "produce-1x100B-serial, requests/s",
-        "Produce, 1 MB, 3 replicas, acks=all": figure_of("replicated"),
         "Fetch, 1 MiB": "fetch-1MiB, MB/s",
     },
     ("Work per second of broker CPU, relative to Apache Kafka", "Kafka"): {
@@ -46,10 +52,14 @@ SECTIONS = {
 
 def read_ratios(files: list[Path]) -> dict[str, dict[str, float]]:
     """Returns heading -> label -> ratio, where more than 1 means that klog is better. Skips figures that were not measured."""
-    runs = [json.loads(file.read_text())["figures"] for file in files]
+    runs = [json.loads(file.read_text()) for file in files]
     ratios: dict[str, dict[str, float]] = {}
+    for heading, (comparison, names) in DURABILITY.items():
+        loads = {name: units for run in runs for name, units in run.get("ratios", {}).get(comparison, {}).items()}
+        for name in filter(loads.__contains__, names):
+            ratios.setdefault(heading, {})[SHAPES[name].title] = loads[name]["requests/s"]
     for (heading, peer), bars in SECTIONS.items():
-        figures = {name: figure for run in runs for name, figure in run.get(peer, {}).items() if figure[peer.lower()]}
+        figures = {name: figure for run in runs for name, figure in run["figures"].get(peer, {}).items() if figure[peer.lower()]}
         for label, name in bars.items():
             if figure := figures.get(name):
                 ratio = figure["klog"] / figure[peer.lower()]
@@ -92,13 +102,14 @@ def draw(sections: dict[str, dict[str, float]]) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("results", type=Path, nargs="*", default=[ROOT / "target/compare.json"], help="later files override earlier ones")
+    saved = [ROOT / "target/compare.json", ROOT / "target/durability.json"]
+    parser.add_argument("results", type=Path, nargs="*", default=saved, help="later files override earlier ones")
     parser.add_argument("--output", type=Path, default=ROOT / "docs/images/performance.svg")
     args = parser.parse_args()
     try:
         ratios = read_ratios(args.results)
     except (OSError, ValueError, KeyError) as error:
-        parser.error(f"cannot read the results ({error}); pass a file that 'run' saved")
+        parser.error(f"cannot read the results ({error}); pass the files that 'run' and 'durability.py' saved")
     if not ratios:
         parser.error("the results have no figure beside Kafka or kcat; run without --no-peer and --baseline")
     args.output.parent.mkdir(parents=True, exist_ok=True)

@@ -39,6 +39,12 @@ class Side:
     # The sides that this one is compared with.
     peers: tuple[str, ...] = ()
 
+    def runs(self, shape: Shape) -> bool:
+        if self.program == "ceiling":
+            return shape.nodes == 1 and not shape.groups
+        # A fetch is the same in both modes.
+        return not (shape.fetched_batches and self.configs)
+
 
 SIDES = {
     "klog": Side("klog", peers=("baseline", "ceiling", "kafka-synced", "kafka")),
@@ -118,7 +124,8 @@ class Bench:
 
     def warm_up_kafka(self, nodes: int) -> None:
         print(f"Warming Kafka for {self.options.warm_up:g} s", flush=True)
-        steps = cycle([(SIDES[name], shape) for name in ("kafka", "kafka-synced") for shape in warm_up_mix(nodes)])
+        modes = SIDES["kafka-synced"], SIDES["kafka"]
+        steps = cycle([(side, shape) for side in modes for shape in warm_up_mix(nodes) if side.runs(shape)])
         remaining_s = self.options.warm_up
         while remaining_s > 0:
             with self.load(*next(steps)) as generator:
@@ -126,8 +133,7 @@ class Bench:
 
     def alternate(self, name: str) -> dict[str, list[Turn]]:
         shape, seconds, count = SHAPES[name], self.options.seconds, self.options.turns
-        # The ceiling has neither replication nor groups.
-        sides = [side for side in self.options.servers if side != "ceiling" or shape.nodes == 1 and not shape.groups]
+        sides = [side for side in self.options.servers if SIDES[side].runs(shape)]
         turns: dict[str, list[Turn]] = {side: [] for side in sides}
         with ExitStack() as stack:
             generators = {side: stack.enter_context(self.load(SIDES[side], shape)) for side in sides}
@@ -155,8 +161,9 @@ class Bench:
                 ratios = {unit: advantage(unit, ours[unit], medians[peer][unit]) for unit in units if unit != "client cores"}
                 rows.append([f"{side} beside {peer}", *map(number, ratios.values()), ""])
                 self.results.ratios.setdefault(f"{side} beside {peer}", {})[name] = ratios
-        print(f"\n{name}: {shape.title}")
-        print_columns(["", *units], rows)
+        if rows:
+            print(f"\n{name}: {shape.title}")
+            print_columns(["", *units], rows)
         for side, own in turns.items():
             if sum(turn.jit_seconds for turn in own) > 0.2 * sum(turn.cpu_seconds for turn in own):
                 print(f"warning: {side}: the JVM was still compiling, which favours klog; raise --warm-up", flush=True)

@@ -16,7 +16,7 @@ from wire_load import cpu_seconds
 
 # A turn ends early when it has stored this much on all nodes together.
 MAX_TURN_BYTES = 800_000_000
-FETCHED_LOG_BYTES = 256 << 20
+FETCHED_LOG_BYTES = 128 << 20
 
 
 @dataclass

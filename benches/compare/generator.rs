@@ -15,7 +15,9 @@ use std::io::{self, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use frames::{API_VERSIONS, FETCH, FIND_COORDINATOR, Inbox, OFFSET_COMMIT, PRODUCE, Reader, Writer};
+use frames::{
+    API_VERSIONS, FETCH, FIND_COORDINATOR, Inbox, OFFSET_COMMIT, PRODUCE, Reader, Writer,
+};
 use sys::Poll;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -69,17 +71,38 @@ impl Generator {
     fn connect(args: &[String]) -> io::Result<Generator> {
         let address = &args[0];
         let batch = std::fs::read(&args[2])?;
-        let [producers, in_flight, partitions, partitions_per_request, groups] = std::array::from_fn(|index| number(&args[3 + index]));
+        let [producers, in_flight, partitions, partitions_per_request, groups] =
+            std::array::from_fn(|index| number(&args[3 + index]));
         let batch_records = Reader(&batch[57..]).int::<4>();
-        let topic = Topic { name: args[1].clone().into_bytes(), partitions, batch_bytes: batch.len(), batch_records };
+        let topic = Topic {
+            name: args[1].clone().into_bytes(),
+            partitions,
+            batch_bytes: batch.len(),
+            batch_records,
+        };
         let requests = produce_requests(&topic, &batch, partitions_per_request);
-        let producers: Vec<_> = (0..producers).map(|_| Connection::open(address)).collect::<io::Result<_>>()?;
-        let groups: Vec<_> = (0..groups).map(|index| Group::open(address, &topic, index)).collect::<io::Result<_>>()?;
+        let producers: Vec<_> =
+            (0..producers).map(|_| Connection::open(address)).collect::<io::Result<_>>()?;
+        let groups: Vec<_> = (0..groups)
+            .map(|index| Group::open(address, &topic, index))
+            .collect::<io::Result<_>>()?;
         let poll = Poll::new()?;
-        for (token, connection) in producers.iter().chain(groups.iter().map(|group| &group.fetches)).enumerate() {
+        for (token, connection) in
+            producers.iter().chain(groups.iter().map(|group| &group.fetches)).enumerate()
+        {
             poll.add(&connection.socket, token)?;
         }
-        Ok(Generator { topic, requests, partitions_per_request, in_flight, sent: 0, acknowledged: 0, producers, groups, poll })
+        Ok(Generator {
+            topic,
+            requests,
+            partitions_per_request,
+            in_flight,
+            sent: 0,
+            acknowledged: 0,
+            producers,
+            groups,
+            poll,
+        })
     }
 
     fn produce(&mut self, end: Instant, max_requests: usize) -> io::Result<usize> {
@@ -92,9 +115,13 @@ impl Generator {
         while self.acknowledged < self.sent || self.has_lag() {
             // One connection needs no poll, which would add to each round trip.
             let is_alone = self.producers.len() + self.groups.len() == 1;
-            let ready = if is_alone { vec![0] } else { self.poll.wait(TIMEOUT.as_millis() as i32)? };
+            let ready =
+                if is_alone { vec![0] } else { self.poll.wait(TIMEOUT.as_millis() as i32)? };
             let now = Instant::now();
-            assert!(now < end + TIMEOUT, "the broker did not acknowledge or deliver every record in time");
+            assert!(
+                now < end + TIMEOUT,
+                "the broker did not acknowledge or deliver every record in time"
+            );
             for token in ready {
                 if let Some(group) = token.checked_sub(self.producers.len()) {
                     self.groups[group].receive(&self.topic, now)?;
@@ -134,7 +161,8 @@ impl Generator {
         while Instant::now() < end {
             let mut offsets = [(requests % (self.acknowledged / batches)) as i64 * records];
             let expected = offsets[0] + records;
-            let request = fetch_request(topic, Session::NONE, &[0], &offsets, batches * topic.batch_bytes);
+            let request =
+                fetch_request(topic, Session::NONE, &[0], &offsets, batches * topic.batch_bytes);
             read_fetch(self.producers[0].call(&request)?, topic, &mut offsets);
             assert_eq!(offsets[0], expected, "the offset after a fetch");
             requests += 1;
@@ -148,7 +176,9 @@ impl Generator {
     }
 
     fn send(&mut self, producer: usize) -> io::Result<()> {
-        self.producers[producer].socket.write_all(&self.requests[self.sent % self.requests.len()])?;
+        self.producers[producer]
+            .socket
+            .write_all(&self.requests[self.sent % self.requests.len()])?;
         self.sent += 1;
         Ok(())
     }
@@ -231,8 +261,13 @@ impl Group {
         let Connection { socket, inbox } = &mut self.fetches;
         inbox.fill(socket)?;
         let Some(frame) = inbox.next_frame() else { return Ok(()) };
-        let (session_id, advanced) = read_fetch(Reader(&inbox.bytes[frame][4..]), topic, &mut self.offsets);
-        self.session = if session_id == 0 { Session::NEW } else { Session { id: session_id, epoch: self.session.epoch + 1 } };
+        let (session_id, advanced) =
+            read_fetch(Reader(&inbox.bytes[frame][4..]), topic, &mut self.offsets);
+        self.session = if session_id == 0 {
+            Session::NEW
+        } else {
+            Session { id: session_id, epoch: self.session.epoch + 1 }
+        };
         self.fetch(topic, &advanced)?;
         if now >= self.commit_at {
             // This response is to the previous commit, so the thread seldom waits for it.
@@ -244,14 +279,26 @@ impl Group {
     }
 
     fn fetch(&mut self, topic: &Topic, advanced: &[usize]) -> io::Result<()> {
-        let partitions = if self.session.id == 0 { &Vec::from_iter(0..topic.partitions) } else { advanced };
-        self.fetches.socket.write_all(&fetch_request(topic, self.session, partitions, &self.offsets, PARTITION_FETCH_BYTES))
+        let partitions =
+            if self.session.id == 0 { &Vec::from_iter(0..topic.partitions) } else { advanced };
+        self.fetches.socket.write_all(&fetch_request(
+            topic,
+            self.session,
+            partitions,
+            &self.offsets,
+            PARTITION_FETCH_BYTES,
+        ))
     }
 
     fn commit(&mut self, topic: &Topic) -> io::Result<()> {
         let mut request = Writer::request(OFFSET_COMMIT, 7);
         // No generation, member id or instance id.
-        request.sized::<2>(self.id.as_bytes()).int::<4>(-1).sized::<2>(b"").int::<2>(-1).topic(&topic.name, topic.partitions);
+        request
+            .sized::<2>(self.id.as_bytes())
+            .int::<4>(-1)
+            .sized::<2>(b"")
+            .int::<2>(-1)
+            .topic(&topic.name, topic.partitions);
         for (partition, offset) in self.offsets.iter().enumerate() {
             request.int::<4>(partition as i64).int::<8>(*offset).int::<4>(-1).sized::<2>(b"");
         }
@@ -309,7 +356,11 @@ fn produce_requests(topic: &Topic, batch: &[u8], partitions_per_request: usize) 
     while requests.is_empty() || partition != 0 {
         let mut request = Writer::request(PRODUCE, 7);
         // No transactional id, and acks=all.
-        request.int::<2>(-1).int::<2>(-1).int::<4>(TIMEOUT.as_millis() as i64).topic(&topic.name, partitions_per_request);
+        request
+            .int::<2>(-1)
+            .int::<2>(-1)
+            .int::<4>(TIMEOUT.as_millis() as i64)
+            .topic(&topic.name, partitions_per_request);
         for _ in 0..partitions_per_request {
             request.int::<4>(partition as i64).sized::<4>(batch);
             partition = (partition + 1) % topic.partitions;
@@ -319,12 +370,23 @@ fn produce_requests(topic: &Topic, batch: &[u8], partitions_per_request: usize) 
     requests
 }
 
-fn fetch_request(topic: &Topic, session: Session, partitions: &[usize], offsets: &[i64], max_bytes: usize) -> Vec<u8> {
+fn fetch_request(
+    topic: &Topic,
+    session: Session,
+    partitions: &[usize],
+    offsets: &[i64],
+    max_bytes: usize,
+) -> Vec<u8> {
     let mut request = Writer::request(FETCH, 11);
     request.int::<4>(-1).int::<4>(FETCH_WAIT_MS).int::<4>(1).int::<4>(FETCH_BYTES).int::<1>(0);
     request.int::<4>(session.id).int::<4>(session.epoch).topic(&topic.name, partitions.len());
     for &partition in partitions {
-        request.int::<4>(partition as i64).int::<4>(-1).int::<8>(offsets[partition]).int::<8>(-1).int::<4>(max_bytes as i64);
+        request
+            .int::<4>(partition as i64)
+            .int::<4>(-1)
+            .int::<8>(offsets[partition])
+            .int::<8>(-1)
+            .int::<4>(max_bytes as i64);
     }
     // No forgotten topics, and no rack.
     request.int::<4>(0).sized::<2>(b"");
@@ -348,7 +410,11 @@ fn read_fetch(mut response: Reader, topic: &Topic, offsets: &mut [i64]) -> (i64,
                 advanced.push(partition);
             }
             for batch in records.chunks_exact(topic.batch_bytes) {
-                assert_eq!(Reader(batch).int::<8>(), offsets[partition], "the base offset of a fetched batch");
+                assert_eq!(
+                    Reader(batch).int::<8>(),
+                    offsets[partition],
+                    "the base offset of a fetched batch"
+                );
                 offsets[partition] += topic.batch_records;
             }
         }

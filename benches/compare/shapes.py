@@ -43,7 +43,7 @@ SHAPES = {
     "producers-2000": Shape("2,000 producers, 1 KiB", producers=2000, partitions=12),
     "groups-200": Shape("200 producers and 50 groups", producers=200, partitions=12, groups=50),
     "groups-2000": Shape("2,000 producers and 50 groups", producers=2000, partitions=12, groups=50),
-    "fetch": Shape("Fetch of 128 KiB", 16, in_flight=4, fetched_batches=8),
+    "fetch": Shape("Fetch of 128 KiB", 16, in_flight=16, fetched_batches=8),
     "disk-200": Shape("200 records of 1 KiB a second", in_flight=5, partitions=12, rate=200),
     "disk-2000": Shape("2,000 records of 1 KiB a second", in_flight=5, partitions=12, rate=2000),
     "replicated": Shape("1 MB to three replicas", 1000, 1000, in_flight=4, nodes=3),

@@ -49,7 +49,11 @@ pub fn serve(listener: &TcpListener, folder: &str) -> io::Result<()> {
                     let (socket, _) = listener.accept()?;
                     socket.set_nodelay(true)?;
                     poll.add(&socket, connections.len())?;
-                    connections.push(Some(Connection { socket, inbox: Inbox::new(), responses: Vec::new() }));
+                    connections.push(Some(Connection {
+                        socket,
+                        inbox: Inbox::new(),
+                        responses: Vec::new(),
+                    }));
                     continue;
                 }
                 let Some(connection) = &mut connections[token] else { continue };
@@ -90,7 +94,12 @@ impl Connection {
                         let offset = log.admit(partition, batch);
                         let end = frame.end - request.0.len();
                         batches.push((end - batch.len()..end, offset));
-                        response.int::<4>(partition).int::<2>(0).int::<8>(offset).int::<8>(-1).int::<8>(0);
+                        response
+                            .int::<4>(partition)
+                            .int::<2>(0)
+                            .int::<8>(offset)
+                            .int::<8>(-1)
+                            .int::<8>(0);
                     }
                     response.int::<4>(0);
                 }
@@ -99,7 +108,11 @@ impl Connection {
                     for _ in 0..echo_topic(&mut request, 5, &mut response) {
                         let partition = request.int::<4>();
                         request.take(8); // timestamp
-                        response.int::<4>(partition).int::<2>(0).int::<8>(-1).int::<8>(log.end_offset(partition));
+                        response
+                            .int::<4>(partition)
+                            .int::<2>(0)
+                            .int::<8>(-1)
+                            .int::<8>(log.end_offset(partition));
                     }
                 }
                 FETCH => {
@@ -116,11 +129,18 @@ impl Connection {
         for (batch, offset) in &batches {
             self.inbox.bytes[batch.start..][..8].copy_from_slice(&offset.to_be_bytes());
         }
-        log.append(batches.into_iter().map(|(batch, _)| IoSlice::new(&self.inbox.bytes[batch])).collect())
+        log.append(
+            batches.into_iter().map(|(batch, _)| IoSlice::new(&self.inbox.bytes[batch])).collect(),
+        )
     }
 }
 
-fn fetch(mut request: Reader, mut response: Writer, log: &Log, socket: &TcpStream) -> io::Result<()> {
+fn fetch(
+    mut request: Reader,
+    mut response: Writer,
+    log: &Log,
+    socket: &TcpStream,
+) -> io::Result<()> {
     response.int::<4>(0).int::<2>(0).int::<4>(0);
     echo_topic(&mut request, 25, &mut response);
     request.take(8); // partition, leader epoch
@@ -158,7 +178,16 @@ struct Log {
 impl Log {
     fn create(folder: &str) -> io::Result<Log> {
         let file = File::create_new(format!("{folder}/log"))?;
-        Ok(Log { file, end_offsets: HashMap::new(), index: Vec::new(), unwritten: Vec::new(), end: 0, synced: 0, zeroed: 0, allocated: 0 })
+        Ok(Log {
+            file,
+            end_offsets: HashMap::new(),
+            index: Vec::new(),
+            unwritten: Vec::new(),
+            end: 0,
+            synced: 0,
+            zeroed: 0,
+            allocated: 0,
+        })
     }
 
     fn end_offset(&self, partition: i64) -> i64 {

@@ -56,9 +56,21 @@ impl Poll {
     pub fn wait(&mut self, timeout_ms: i32) -> io::Result<Vec<usize>> {
         loop {
             // SAFETY: `new` gave `events` this length.
-            let count = unsafe { epoll_wait(self.fd.as_raw_fd(), self.events.as_mut_ptr(), MAX_EVENTS as i32, timeout_ms) };
+            let count = unsafe {
+                epoll_wait(
+                    self.fd.as_raw_fd(),
+                    self.events.as_mut_ptr(),
+                    MAX_EVENTS as i32,
+                    timeout_ms,
+                )
+            };
             match checked(count as isize) {
-                Ok(count) => return Ok(self.events[..count].iter().map(|event| event.token as usize).collect()),
+                Ok(count) => {
+                    return Ok(self.events[..count]
+                        .iter()
+                        .map(|event| event.token as usize)
+                        .collect());
+                }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
@@ -74,12 +86,19 @@ pub fn allocate(file: &File, offset: usize, length: usize) -> io::Result<()> {
 /// Turns off pacing, which costs CPU on loopback. klog does the same.
 pub fn use_reno(socket: &impl AsRawFd) -> io::Result<()> {
     // SAFETY: the length is that of the name.
-    checked(unsafe { setsockopt(socket.as_raw_fd(), IPPROTO_TCP, TCP_CONGESTION, b"reno".as_ptr(), 4) } as isize)?;
+    checked(unsafe {
+        setsockopt(socket.as_raw_fd(), IPPROTO_TCP, TCP_CONGESTION, b"reno".as_ptr(), 4)
+    } as isize)?;
     Ok(())
 }
 
 /// Sends `head` and then a range of the file to a blocking socket.
-pub fn send_file(socket: &TcpStream, head: &[u8], file: &File, range: std::ops::Range<usize>) -> io::Result<()> {
+pub fn send_file(
+    socket: &TcpStream,
+    head: &[u8],
+    file: &File,
+    range: std::ops::Range<usize>,
+) -> io::Result<()> {
     // SAFETY: the pointer and the length are those of one slice.
     let sent = checked(unsafe { send(socket.as_raw_fd(), head.as_ptr(), head.len(), MSG_MORE) })?;
     assert_eq!(sent, head.len());
@@ -105,7 +124,9 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 fn hardware_crc32c(bytes: &[u8]) -> u32 {
     use std::arch::x86_64::{_mm_crc32_u8, _mm_crc32_u64};
     let (words, rest) = bytes.as_chunks();
-    let crc = words.iter().fold(u64::from(u32::MAX), |crc, word| _mm_crc32_u64(crc, u64::from_le_bytes(*word)));
+    let crc = words
+        .iter()
+        .fold(u64::from(u32::MAX), |crc, word| _mm_crc32_u64(crc, u64::from_le_bytes(*word)));
     !rest.iter().fold(crc as u32, |crc, byte| _mm_crc32_u8(crc, *byte))
 }
 
