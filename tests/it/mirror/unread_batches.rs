@@ -72,6 +72,20 @@ fn a_batch_is_read_if_the_target_has_a_registry() {
 }
 
 #[test]
+fn a_batch_is_read_if_its_keys_must_fit_their_partition() {
+    let node = Node::start();
+    for topic in ["t", "table"] {
+        ok_words(&node, &format!("topic create {topic} -p 2 -c cleanup.policy=compact"), "");
+    }
+    ok_words(&node, "produce table -K:", &String::from_iter((0..20).map(|n| format!("k{n}:a\n"))));
+    // murmur2 puts k3 in partition 0, and k0 in partition 1.
+    ok_words(&node, "produce t -K: -p 0", "k3:a\n");
+    put(&node, "t", "", FRESH);
+    run_words(&node, "topic copy t table --append", "")
+        .assert_failure(1, &["from offset 1", "its key maps to table-1"]);
+}
+
+#[test]
 fn a_range_or_a_size_limit_can_cut_a_batch() {
     let node = Node::start();
     for _ in 0..3 {
