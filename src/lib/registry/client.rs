@@ -253,6 +253,16 @@ impl RegistryClient {
         self.sorted(response)
     }
 
+    /// Returns a page of the versions of all subjects, which is empty if the registry lacks that
+    /// route. `deleted` includes soft-deleted ones.
+    pub(super) fn versions_page(&self, deleted: bool, offset: usize) -> Result<Vec<Value>> {
+        let path = format!("/schemas?deleted={deleted}&offset={offset}&limit=1000");
+        match self.get_if_available(&path)? {
+            Value::Array(versions) => Ok(versions),
+            _ => Ok(Vec::new()),
+        }
+    }
+
     /// Returns the latest version of each subject, sorted by subject.
     pub fn latest_versions(&self) -> Result<Vec<SubjectVersion>> {
         let subjects = self.subjects(false)?;

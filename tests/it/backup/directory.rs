@@ -9,7 +9,7 @@ use super::Scene;
 use crate::support::mirror_process::MirrorProcess;
 use crate::support::proxy::ProxiedNode;
 
-const FIRST: &str = "dir/t-0/00000000000000000000.log";
+const FIRST: &str = "dir/data/0000000001.0.log";
 
 #[test]
 fn a_run_adds_private_files_and_changes_only_the_manifest() {
@@ -24,14 +24,16 @@ fn a_run_adds_private_files_and_changes_only_the_manifest() {
     assert_eq!(scene.run("a backup dir --json").assert_success().json()["records"], 2);
     let second = scene.ok(checksums);
     assert!(first.lines().all(|line| second.contains(line)), "{second}");
-    assert_eq!(scene.words("klog log dump dir -f '%s\\n'"), "1 2 3 4 5");
+    assert_eq!(scene.words("b restore dir; b consume t -e"), "1 2 3 4 5");
     assert_eq!(scene.ok("find dir -perm /077"), "");
 }
 
 #[test]
-fn any_changed_or_missing_file_is_found_before_a_write() {
+fn damage_is_found_before_a_write_and_a_cut_upload_ends_earlier() {
     let scene = Scene::new();
-    scene.ok("seq 3 | a produce t; a backup dir; seq 4 5 | a produce t; a backup dir");
+    scene.ok("seq 3 | a produce t; a backup dir");
+    let first_run = scene.last_run();
+    scene.ok("seq 4 5 | a produce t; a backup dir");
     let files = scene.ok("find dir -type f ! -name .lock");
     assert_eq!(files.lines().count(), 5);
     for file in files.lines() {
@@ -49,6 +51,13 @@ fn any_changed_or_missing_file_is_found_before_a_write() {
                 None => fs::remove_file(scene.path(file)).unwrap(),
             }
             let name = file.rsplit('/').next().unwrap();
+            let is_cut = !fs::read(scene.path(file)).is_ok_and(|it| it.len() == intact.len());
+            if is_cut && name.starts_with("0000000002") {
+                let plan = scene.run("klog restore dir --dry-run --json").assert_success();
+                assert_eq!(plan.json()["topics"][0]["records"], 3);
+                assert!(plan.stderr.contains(&first_run), "{}", plan.stderr);
+                continue;
+            }
             scene.run("klog restore dir --dry-run -b 127.0.0.1:1").assert_failure(1, &[name]);
             scene.run("b restore dir").assert_failure(1, &[name]);
         }
@@ -59,6 +68,26 @@ fn any_changed_or_missing_file_is_found_before_a_write() {
     assert_eq!(plan.json()["topics"][0]["records"], 5);
 
     scene.run(&format!("rm {FIRST}; a backup dir")).assert_failure(1, &["is missing"]);
+    assert_eq!(scene.words("a backup dir; b restore dir; b consume t -e"), "1 2 3 4 5");
+}
+
+#[test]
+fn allow_loss_restores_all_but_the_damage() {
+    let scene = Scene::new();
+    scene.ok("for n in 1 2 3; do echo v$n | a produce t -z none; done; a backup dir
+         for n in 4 5; do echo v$n | a produce t; a backup dir; done");
+    let intact = fs::read(scene.path(FIRST)).unwrap();
+    let mut flipped = intact.clone();
+    flipped[intact.len() / 3 * 2 - 2] ^= 1;
+    fs::write(scene.path(FIRST), flipped).unwrap();
+    scene.run("b restore dir").assert_failure(1, &[FIRST, "--allow-loss"]);
+    let restore = "b restore dir --allow-loss";
+    assert_eq!(scene.words(&format!("{restore}; {restore}; b consume t -e")), "v1 v3 v4 v5");
+
+    fs::write(scene.path(FIRST), intact).unwrap();
+    scene.ok("rm dir/runs/*2.json");
+    scene.run("b restore dir --prefix 2.").assert_failure(1, &["2.json is missing", "--until"]);
+    assert_eq!(scene.words(&format!("{restore} --prefix 2.; b consume 2.t -e")), "v1 v2 v3 v5");
 }
 
 #[test]
@@ -71,7 +100,7 @@ fn a_run_that_ends_before_its_manifest_is_repeated() {
     assert_eq!(scene.words("b restore dir; b consume t -e"), "1 2 3");
 
     scene.ok("echo 6 | a produce t; a backup dir");
-    assert_eq!(scene.words("klog log dump dir -f '%s\\n'"), "1 2 3 4 5 6");
+    assert_eq!(scene.words("b restore dir; b consume t -e; ls dir/data | wc -l"), "1 2 3 4 5 6 2");
     scene.ok("echo 7 | a produce t; a backup dir; cp first.json dir/manifest.json");
     scene.run("a backup dir").assert_failure(1, &["is older than the runs beside it"]);
 }

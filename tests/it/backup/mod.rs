@@ -1,6 +1,7 @@
 //! `klog backup` and `klog restore`.
 
 mod directory;
+mod expiry;
 mod moments;
 mod omissions;
 mod random;
@@ -10,6 +11,8 @@ mod scope;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use klog::internal::records::time::format_time;
 
 use crate::support::sandbox::{CommandOutput, Sandbox, up_from};
 use crate::support::system::output_within;
@@ -81,6 +84,13 @@ impl Scene {
     /// Repeats a script until it succeeds.
     fn wait_for(&self, script: &str) {
         until(script, TEST_TIMEOUT, || (self.run(script).code == 0).then_some(()));
+    }
+
+    /// Returns the time of the last run in `dir`, as `--until` takes it.
+    fn last_run(&self) -> String {
+        let manifest = std::fs::read(self.path("dir/manifest.json")).unwrap();
+        let manifest: serde_json::Value = serde_json::from_slice(&manifest).unwrap();
+        format_time(manifest["content"]["time_ms"].as_i64().unwrap())
     }
 
     /// Returns the present time, as `--until` takes it.

@@ -28,6 +28,8 @@ fn a_topic_that_a_run_left_out_is_cut_by_its_timestamps() {
     scene.ok("echo 1 | a produce t; echo 1 | a produce u");
     let moment = scene.now();
     scene.ok("echo 2 | a produce u; a backup dir -t t; a backup dir -t u");
+    let late = format!("b restore dir --until {}", scene.now());
+    scene.run(&late).assert_failure(1, &["the backup ends at", &scene.last_run()]);
     assert_eq!(scene.words(&format!("b restore dir --until {moment}; b consume u -e")), "1");
 }
 
@@ -38,8 +40,12 @@ fn a_deleted_or_recreated_topic_keeps_its_records() {
         "for t in gone again; do seq 3 | a produce $t; done; a consume gone -g g -o start -c 1",
     );
     scene.ok("a backup dir");
-    let moment = scene.now();
+    let moment = scene.last_run();
+    scene.ok("echo unsaved | a produce again");
+    let later = format!("b restore dir --until {} --prefix later.", scene.now());
     scene.ok("a topic delete gone again -y; echo new | a produce again; a backup dir");
+    scene.run(&later).assert_failure(1, &["again,gone", &format!("--until {moment}")]);
+    assert_eq!(scene.words(&format!("{later} --allow-loss; b consume later.again -e")), "1 2 3");
 
     let warnings = scene.run("b restore dir").assert_success().stderr;
     assert!(warnings.contains("deleted by") && warnings.contains("was recreated"), "{warnings}");
@@ -56,8 +62,12 @@ fn a_trim_is_a_gap_only_if_it_takes_unsaved_records() {
     scene.ok("a topic trim t -o 2 -y; a backup dir");
     assert_eq!(scene.words("b restore dir --prefix 1.; b consume 1.t -e"), "3 4");
 
-    scene.ok("seq 5 7 | a produce t; a topic trim t -o 6 -y");
+    let exact = scene.last_run();
+    scene.ok("seq 5 7 | a produce t");
+    let moment = scene.now();
+    scene.ok("a topic trim t -o 6 -y");
     scene.run("a backup dir").assert_failure(1, &["t-0: offsets 4 to 5 were deleted"]);
+    scene.run(&format!("b restore dir --until {moment}")).assert_failure(1, &[&exact]);
     scene.ok("a backup dir");
     let warnings = scene.run("b restore dir").assert_success().stderr;
     assert!(warnings.contains("leaving out 3 records"), "{warnings}");
@@ -80,12 +90,16 @@ fn a_key_stays_deleted_after_compaction_has_taken_its_tombstone() {
     scene.wait_for(&format!("{}) = 1", has_only("live")));
     scene.ok("a backup dir");
 
+    let exact = scene.last_run();
+    let earlier = format!("b restore dir --until {} --prefix old.", scene.now());
     scene.ok("echo dead: | a produce t -K: -Z");
     scene.wait_for(&format!("{} || true) = 0", has_only("dead")));
     scene.ok("a consume t -g g -o start -e");
-    scene
-        .run("a backup dir")
-        .assert_failure(1, &["t-0: compaction removed the tombstones of 1 key"]);
+    let notes = scene.run("a backup dir").assert_success().stderr;
+    assert!(notes.contains("saving t-0 afresh"), "{notes}");
+    scene.run(&earlier).assert_failure(1, &[&exact]);
+    scene.ok(&format!("{earlier} --allow-loss"));
+    assert!(scene.ok("b consume old.t --last-per-key -f '%k:%s\\n'").contains("dead:1"));
     scene.ok("a backup dir; b restore dir");
     let state = "consume t --last-per-key -f '%k:%s\\n' | sort";
     assert_eq!(scene.ok(&format!("b {state}")), scene.ok(&format!("a {state}")));
@@ -113,10 +127,37 @@ fn a_topic_that_has_lost_saved_records_is_saved_again() {
     };
     scene.ok(&format!("{}; seq 2 | a produce t", restart("a cluster rm -y")));
     scene.ok(&format!("{}; seq 3 5 | a produce t; a backup dir", restart("cp -a data old")));
-    let moment = scene.now();
+    let moment = scene.last_run();
     scene.ok(&format!("{}; echo new | a produce t", restart("rm -r data; mv old data")));
     scene.run("a backup dir").assert_failure(1, &["t-0 was saved up to offset 5"]);
     assert_eq!(scene.words("b restore dir; b consume t -e"), "1 2 new");
     scene.ok(&format!("b restore dir --until {moment} --prefix old."));
     assert_eq!(scene.words("b consume old.t -e"), "1 2 3 4 5");
+}
+
+#[test]
+fn compaction_within_the_retention_of_tombstones_costs_only_the_new_records() {
+    let scene = Scene::new();
+    scene.ok("a topic create t $COMPACTED; a topic config set t delete.retention.ms=1d -y
+         echo old:1 | a produce t -K:; a backup dir; for n in 1 2; do echo k:$n | a produce t -K:; done");
+    scene.wait_for("echo filler:1 | a produce t -K:; ! a consume t -e -K: | grep k:1");
+    scene.ok("a backup dir; ! grep series dir/runs/*");
+}
+
+#[test]
+fn a_moment_within_a_transaction_has_none_of_its_records() {
+    let scene = Scene::new();
+    // Both transactions are open at the first moment, and only the first ends before the second.
+    let script = r#"now() { date -u +%Y-%m-%dT%H:%M:%S.%3NZ; }
+        has() { until a consume t -e --isolation $1 | grep $2 > /dev/null; do :; done; }
+        echo start | a produce t; a backup dir; mkfifo x y
+        a produce t --txn x < x & exec 3> x; echo debit >&3; has uncommitted debit; first=$!
+        (exec 3>&-; a produce t --txn y < y) & exec 4> y; echo other >&4; has uncommitted other
+        echo plain | a produce t; one=$(now)
+        echo credit >&3; exec 3>&-; wait $first; has committed debit; two=$(now)
+        exec 4>&-; wait; a backup dir
+        b restore dir --until $one --prefix 1.; b restore dir --until $two --prefix 2."#;
+    scene.ok(script);
+    assert_eq!(scene.words("b consume 1.t -e"), "start plain");
+    assert_eq!(scene.words("b consume 2.t -e"), "start debit plain credit");
 }

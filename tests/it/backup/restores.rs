@@ -4,6 +4,8 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, mpsc};
 
 use klog::client::ApiKey;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
 use super::Scene;
 use crate::support::proxy::ProxiedNode;
@@ -151,4 +153,43 @@ fn a_topic_that_an_acl_hides_fails_the_backup() {
     scene.run(backup).assert_failure(1, &["cannot save topic 't'"]);
     scene.ok(&format!("{backup} --exclude t"));
     assert_eq!(scene.words("b restore dir; b consume t -e"), "1");
+}
+
+#[test]
+fn a_standby_gets_each_record_once_from_the_new_files() {
+    let scene = Scene::new();
+    let feed = "a backup dir; b restore dir";
+    scene.ok(&format!("seq 3 | a produce t; echo 1 | a produce u; {feed}"));
+    scene.ok(&format!("b topic trim t -o end -y; {feed}"));
+    assert_eq!(scene.ok("b consume t -e"), "");
+
+    // A feed that read the first file would find it damaged.
+    scene.ok(
+        "LC_ALL=C tr 123 456 < dir/data/0000000001.0.log > changed; cp changed dir/data/*1.0.log",
+    );
+    scene.ok("seq 4 5 | a produce t; a consume t -g g -o start -c 4");
+    scene.ok("a topic delete u -y; echo new | a produce u");
+    scene.run(feed).assert_failure(1, &["topic 'u': its source was recreated"]);
+    assert_eq!(scene.words("b consume t -e; b consume t -g g -e; b consume u -e"), "4 5 5 1");
+    scene.ok("b topic delete u -y; b restore dir");
+    assert_eq!(scene.words("b consume u -e"), "new");
+}
+
+#[test]
+fn a_stopped_restore_keeps_its_relative_moment() {
+    let scene = Scene::new();
+    scene.ok("echo 1 | a produce t --timestamp=-3h; a consume t -g g -o start -e; a backup dir");
+    // A group with a member keeps the restore from ending.
+    scene.ok("b topic create t");
+    let mut member = scene.command("exec_b consume t -g g").stdout(Stdio::null()).spawn().unwrap();
+    scene.wait_for("b group describe g | grep -i stable");
+    let restore = "b restore dir --until -2h";
+    scene.run(restore).assert_failure(1, &["active members"]);
+    kill(Pid::from_raw(member.id().cast_signed()), Signal::SIGTERM).unwrap();
+    member.wait().unwrap();
+
+    let notes = scene.run(restore).assert_success().stderr;
+    assert!(notes.contains("resuming the restore of"), "{notes}");
+    assert_eq!(scene.words("b consume t -e"), "1");
+    scene.run(restore).assert_failure(1, &["has the records of a restore with --until"]);
 }

@@ -95,3 +95,14 @@ fn an_incompatible_subject_of_the_same_name_is_left_alone() {
     assert_eq!(scene.words("b restore dir; b restore dir; b consume t -e -s avro"), DECODED);
     assert_eq!(scene.words("b schema get t-value"), r#""string""#);
 }
+
+#[test]
+fn a_run_stores_only_the_changed_schemas() {
+    let scene = filled();
+    scene.ok(&format!("{REGISTER}a backup dir; register a t-value x y z; a backup dir"));
+    let run = scene.ok("cat dir/runs/*2.json");
+    assert!(run.matches("fields").count() == 1 && !run.contains("unused-value"), "{run}");
+    scene.ok("a schema delete t-value:2 -y; a schema compatibility t-value NONE; a backup dir");
+    scene.ok("b restore dir");
+    scene.wait_for("test \"$(a export)\" = \"$(b export)\"");
+}

@@ -46,6 +46,11 @@ struct BackupArgs {
     /// Leave out these kinds, separated by commas
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = args::choice(OPTIONAL_KINDS))]
     without: Vec<Kind>,
+    /// Delete what no moment of this period needs
+    ///
+    /// Without it, the backup keeps every moment.
+    #[arg(long, value_name = "DURATION", value_parser = args::duration)]
+    keep: Option<Duration>,
     /// Keep running, and save what is new at each interval
     #[arg(long)]
     follow: bool,
@@ -128,11 +133,12 @@ pub fn command() -> Subcommand {
              fails or is killed leaves the earlier ones intact.\n\n\
              Topics whose names start with __ are left out, unless -t names them. So is _schemas, \
              because the schemas are saved anyway. With -t, a run saves no users, ACLs or quotas.\n\n\
-             The command exits with 1 if the cluster has deleted records or tombstones before they \
+             The command exits with 1 if the cluster has deleted records before they \
              were saved. The rest of that run is saved all the same.",
         )
         .examples(&[
             ("klog backup ./nightly --profile prod", "Save what is new since the last run"),
+            ("klog backup ./nightly --keep 30d", "Also delete what only older moments need"),
             ("klog backup ./orders -t orders --follow", "Save one topic every minute"),
         ])
         .acls(&[
@@ -259,6 +265,11 @@ impl Runner<'_> {
             let failure =
                 Failure::interrupted("interrupted: a restore will use the last complete run");
             failures.push(failure.hint("run the same command again to resume"));
+        }
+        if let Some(keep) = self.args.keep.filter(|_| summary.is_complete)
+            && let Err(error) = self.backup.expire(keep)
+        {
+            failures.push(Failure::from(&error.context("cannot delete the expired files")));
         }
         self.failures = failures;
         Ok(())

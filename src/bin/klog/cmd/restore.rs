@@ -36,9 +36,10 @@ struct RestoreArgs {
     dir: PathBuf,
     /// Restore this moment [default: the last run]
     ///
-    /// A date and time such as '2027-01-05 14:00', or a duration before now such as -2h.
+    /// A date and time such as '2027-01-05 14:00', or a duration before now such as -2h. The
+    /// restore fails first if the backup may lack records of that moment.
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = time)]
-    until: Option<i64>,
+    until: Option<Until>,
     #[command(flatten)]
     selection: SelectionArgs,
     /// Put this before each topic's name
@@ -72,9 +73,10 @@ struct RestoreArgs {
     /// Restore no schemas, and change no schema ids
     #[arg(long)]
     keep_schema_ids: bool,
-    /// Restore even if a topic would lose records
+    /// Restore what exists, even if records are lost
     ///
-    /// Without it, the restore fails if the cluster rejects a config that keeps them.
+    /// Without it, the restore fails if the backup is damaged or may lack records of the moment, or
+    /// if the cluster rejects a config that keeps them.
     #[arg(long, hide_short_help = true)]
     allow_loss: bool,
     /// Store the progress in this topic
@@ -90,6 +92,12 @@ struct RestoreArgs {
     yes: bool,
     #[command(flatten)]
     registry: RegistryArgs,
+}
+
+#[derive(Clone)]
+struct Until {
+    text: String,
+    ms: i64,
 }
 
 #[derive(Serialize)]
@@ -166,17 +174,30 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
     let started = Instant::now();
     let selection = args.selection.parse()?;
     let groups = patterns(&args.selection.groups)?;
+    let mut until_ms = args.until.as_ref().map(|until| until.ms);
     if args.offsets_only {
-        let saved =
-            SavedOffsets::load(&args.dir, args.until, &|name| selection.has(name), &groups)?;
+        let saved = SavedOffsets::load(&args.dir, until_ms, &|name| selection.has(name), &groups)?;
         return restore_offsets(&saved, started, ctx);
     }
     let progress_topic = args.progress_topic.as_deref().map(TopicName::new).transpose();
     let progress_topic = progress_topic.map_err(ClientError::from)?;
     let prefix = args.prefix.as_deref().unwrap_or_default();
+    let is_selected = &|name: &str| selection.has(name);
+    let until_text = args.until.as_ref().map(|until| until.text.as_str());
+    let mut session = None;
+    if let Some(text) = until_text.filter(|_| !args.dry_run) {
+        let to = session.insert(connect(client_config(ctx)?)?).endpoint();
+        let target = (to, prefix, progress_topic.as_ref());
+        let resumed = Restore::resumed_until((&args.dir, text), is_selected, target, &out)?;
+        if let Some(ms) = resumed.filter(|ms| until_ms != Some(*ms)) {
+            out.info(format!("resuming the restore of {}", format_time(ms)));
+            until_ms = resumed;
+        }
+    }
     let params = MomentParams {
-        until_ms: args.until,
-        is_selected: &|name| selection.has(name),
+        until_ms,
+        is_selected,
+        allows_loss: args.allow_loss,
         exact_names: &selection.exact_names,
         includes_deleted: args.include_deleted,
     };
@@ -191,8 +212,12 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
     } else {
         registry::find(ctx, args.registry.registry.as_deref())?
     };
-    let session = connect(client_config(ctx)?)?;
+    let session = match session {
+        Some(session) => session,
+        None => connect(client_config(ctx)?)?,
+    };
     let params = RestoreParams {
+        until_text,
         prefix,
         replicas: args.replicas,
         configs: args.config.iter().cloned().collect(),
@@ -225,10 +250,10 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     list_users(restore.moment(), Some(&session), out);
     if summary.records < total {
-        out.info(format!(
-            "an earlier run has restored {}",
-            count_of(total - summary.records, "record")
-        ));
+        let earlier = count_of(total - summary.records, "record");
+        let advice =
+            if summary.records == 0 { "; to write them again, delete their topics" } else { "" };
+        out.info(format!("an earlier run has restored {earlier}{advice}"));
     }
     let topics = restore.moment().topics.len();
     let outcome = Outcome {
@@ -256,8 +281,13 @@ fn restore_offsets(saved: &SavedOffsets, started: Instant, ctx: &Context) -> any
 
 fn print_plan(mut moment: Moment, prefix: &str, out: Output) -> anyhow::Result<()> {
     moment.verify(Depth::Records)?;
-    moment.report_deleted_records(&out);
-    out.info(format!("the backup is intact; this is its state at {}", format_time(moment.time_ms)));
+    moment.report_left_out(&out);
+    let time = format_time(moment.time_ms);
+    if moment.allows_loss {
+        out.info(format!("this is what the backup has of {time}"));
+    } else {
+        out.info(format!("the backup is intact; this is its state at {time}"));
+    }
     list_users(&moment, None, out);
     let mut report = Report::new(out, "topics");
     for topic in &moment.topics {
@@ -276,7 +306,7 @@ fn list_users(moment: &Moment, session: Option<&Session>, out: Output) {
     }
 }
 
-fn time(text: &str) -> Result<i64, InvalidValue> {
-    parse_time(text, now_ms())
-        .ok_or_else(|| InvalidValue::new(format!("it {}", invalid_time_message())))
+fn time(text: &str) -> Result<Until, InvalidValue> {
+    let invalid = || InvalidValue::new(format!("it {}", invalid_time_message()));
+    Ok(Until { text: text.to_owned(), ms: parse_time(text, now_ms()).ok_or_else(invalid)? })
 }

@@ -204,6 +204,11 @@ impl Fetched {
     /// `end`. Markers and aborted records are not removed, but only hidden.
     #[doc(hidden)]
     pub fn has_removed_before(&self, end: Offset) -> bool {
+        self.intact_end(end).is_some()
+    }
+
+    /// Returns the offset up to which no record is removed, if one before `end` is.
+    pub(crate) fn intact_end(&self, end: Offset) -> Option<i64> {
         let mut expected = self.from.get();
         for batch in split_batches(&self.records).flatten() {
             let header = batch.header();
@@ -211,11 +216,17 @@ impl Fetched {
                 break;
             }
             if header.base_offset > expected || header.records_count <= header.last_offset_delta {
-                return true;
+                return Some(expected);
             }
             expected = header.last_offset().saturating_add(1);
         }
-        expected < self.next.min(end).get()
+        (expected < self.next.min(end).get()).then_some(expected)
+    }
+
+    /// Returns a copy whose batches include the transaction markers.
+    #[cfg(feature = "console")]
+    pub(crate) fn with_markers(&self) -> Fetched {
+        Fetched { includes_control: true, ..self.clone() }
     }
 
     /// Iterates over the batches, skipping those with no record to deliver. A batch that cannot be

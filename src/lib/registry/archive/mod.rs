@@ -38,6 +38,15 @@ struct ArchivedVersion {
     content: Map<String, Value>,
 }
 
+/// What turns one [`Archive`] into another. An entry without a value was removed.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+pub struct ArchiveChanges {
+    subjects: BTreeMap<String, BTreeMap<i32, Option<ArchivedVersion>>>,
+    levels: BTreeMap<String, Option<String>>,
+}
+
+type Versions = BTreeMap<i32, ArchivedVersion>;
+
 /// A subject, a version number and that version.
 type Entry<'a> = (&'a str, i32, &'a ArchivedVersion);
 
@@ -45,17 +54,22 @@ impl Archive {
     /// Fetches all subjects.
     pub fn fetch(registry: &RegistryClient) -> Result<Archive> {
         let subjects = registry.subjects(true)?;
+        let listed = list_versions(registry, true)?;
+        let live = list_versions(registry, false)?;
         let fetched = map_in_threads(&subjects, FETCH_THREADS, &|subject| {
-            let live = optional(registry.versions(subject, false))?.unwrap_or_default();
-            let mut versions = BTreeMap::new();
-            for number in optional(registry.versions(subject, true))?.unwrap_or_default() {
-                let object =
-                    optional(registry.version_json(subject, Version::Number(number), true))?;
-                if let Some(version) = object.as_ref().and_then(ArchivedVersion::of) {
-                    let is_deleted = !live.contains(&number);
-                    versions.insert(number, ArchivedVersion { is_deleted, ..version });
+            // The list lacks the subjects of other contexts, and some registries have none.
+            let versions = match listed.get(subject) {
+                Some(versions) => {
+                    let mut versions = versions.clone();
+                    for (number, version) in &mut versions {
+                        version.is_deleted =
+                            live.get(subject).is_none_or(|live| !live.contains_key(number));
+                    }
+                    versions
                 }
-            }
+                None => fetch_versions(registry, subject)?,
+            };
+            // The API has no list of these.
             Ok((versions, registry.own_compatibility(subject)?))
         })?;
 
@@ -103,6 +117,44 @@ impl Archive {
         }
         older.levels.clear();
         self.add_missing(older);
+    }
+
+    /// Returns the difference, unless there is none.
+    pub fn changes_since(&self, earlier: &Archive) -> Option<ArchiveChanges> {
+        let mut changes = ArchiveChanges::default();
+        for (subject, number, _) in self.entries().chain(earlier.entries()) {
+            let version = self.get(subject, number);
+            if version != earlier.get(subject, number) {
+                let versions = changes.subjects.entry(subject.to_owned()).or_default();
+                versions.insert(number, version.cloned());
+            }
+        }
+        for subject in self.levels.keys().chain(earlier.levels.keys()) {
+            let level = self.levels.get(subject);
+            if level != earlier.levels.get(subject) {
+                changes.levels.insert(subject.clone(), level.cloned());
+            }
+        }
+        (changes != ArchiveChanges::default()).then_some(changes)
+    }
+
+    /// Applies the result of [`Self::changes_since`] to the earlier archive.
+    pub fn apply_changes(&mut self, changes: ArchiveChanges) {
+        for (subject, changed) in changes.subjects {
+            let versions = self.subjects.entry(subject).or_default();
+            for (number, version) in changed {
+                match version {
+                    Some(version) => versions.insert(number, version),
+                    None => versions.remove(&number),
+                };
+            }
+        }
+        for (subject, level) in changes.levels {
+            match level {
+                Some(level) => self.levels.insert(subject, level),
+                None => self.levels.remove(&subject),
+            };
+        }
     }
 
     /// Adds the versions of `other` whose ids are not in use.
@@ -203,4 +255,41 @@ impl ArchivedVersion {
     fn text(&self) -> Result<SchemaText> {
         SchemaText::from_json(&Value::Object(self.content.clone())).map_err(RegistryError::Schema)
     }
+}
+
+/// Returns the versions that the registry lists, by subject.
+fn list_versions(registry: &RegistryClient, deleted: bool) -> Result<BTreeMap<String, Versions>> {
+    let mut subjects: BTreeMap<String, Versions> = BTreeMap::new();
+    let mut offset = 0;
+    loop {
+        let page = registry.versions_page(deleted, offset)?;
+        offset += page.len();
+        // A registry may limit the size of a page, or ignore the offset.
+        let mut has_new = false;
+        for object in &page {
+            let number = object["version"].as_i64().and_then(|it| i32::try_from(it).ok());
+            if let (Some(subject), Some(number), Some(version)) =
+                (object["subject"].as_str(), number, ArchivedVersion::of(object))
+            {
+                let versions = subjects.entry(subject.to_owned()).or_default();
+                has_new |= versions.insert(number, version).is_none();
+            }
+        }
+        if !has_new {
+            return Ok(subjects);
+        }
+    }
+}
+
+fn fetch_versions(registry: &RegistryClient, subject: &str) -> Result<Versions> {
+    let live = optional(registry.versions(subject, false))?.unwrap_or_default();
+    let mut versions = BTreeMap::new();
+    for number in optional(registry.versions(subject, true))?.unwrap_or_default() {
+        let object = optional(registry.version_json(subject, Version::Number(number), true))?;
+        if let Some(version) = object.as_ref().and_then(ArchivedVersion::of) {
+            let is_deleted = !live.contains(&number);
+            versions.insert(number, ArchivedVersion { is_deleted, ..version });
+        }
+    }
+    Ok(versions)
 }

@@ -3,6 +3,9 @@
 //! A run writes its files into `.partial`. A commit syncs them, stores the run's file, moves them
 //! into place and replaces the manifest, in that order. So after a crash, each file that the
 //! manifest does not cover is in `.partial` or is listed in the next run's file.
+//!
+//! A base replaces a run and all before it. It counts once its own file exists, which is written
+//! after its new files and before anything is deleted.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -11,11 +14,11 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use crc_fast::{CrcAlgorithm, Digest};
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
-use super::format::{Manifest, Run, VERSION};
+use super::format::{DataFile, Manifest, Run, VERSION};
 use crate::os::make_private;
 use crate::os::map_in_threads;
 use crate::os::{LockFile, remove_tree, sync_dir};
@@ -23,6 +26,9 @@ use crate::tools::{ToolError, ToolErrorKind};
 
 const MANIFEST: &str = "manifest.json";
 const RUNS: &str = "runs";
+const DATA: &str = "data";
+/// It follows the number in the names of a base's files.
+const BASE: &str = ".base";
 const PARTIAL: &str = ".partial";
 const LOCK: &str = ".lock";
 /// A file system commits the syncs that overlap together.
@@ -39,6 +45,13 @@ pub(super) struct Directory {
 pub(super) struct DirectoryWriter {
     pub directory: Directory,
     _lock: LockFile,
+}
+
+/// A run whose file cannot be used.
+pub(super) struct BrokenRun {
+    pub error: ToolError,
+    /// Whether the file is missing or ends early, as after an interrupted upload.
+    pub is_cut: bool,
 }
 
 /// The outer object of each JSON file. The checksum covers the text of the content.
@@ -62,22 +75,79 @@ impl Directory {
         Ok(Directory { path: path.to_owned(), manifest: read_json(&manifest)?.0 })
     }
 
-    /// Visits the committed runs in order. The last checksum is compared after the last visit.
+    /// Visits the latest base and the committed runs after it, in order.
     pub fn for_each_run(&self, visit: &mut dyn FnMut(Run)) -> Result<(), ToolError> {
-        let mismatch = |number| damaged(&self.run_path(number), "belongs to another backup");
-        let mut previous = String::new();
-        for number in 1..=self.manifest.runs_count {
-            let (run, checksum): (Run, _) = read_json(&self.run_path(number))?;
-            if run.previous_checksum != previous {
-                return Err(mismatch(number.saturating_sub(1).max(1)));
-            }
-            previous = checksum;
-            visit(run);
-        }
-        if previous != self.manifest.last_checksum {
-            return Err(mismatch(self.manifest.runs_count));
+        for run in self.runs(self.bases()?[0]) {
+            visit(run.map_err(|broken| broken.error)?);
         }
         Ok(())
+    }
+
+    /// Returns the numbers of the bases, the latest first. 0 stands for the time before run 1.
+    pub fn bases(&self) -> Result<Vec<u64>, ToolError> {
+        let suffix = format!("{BASE}.json");
+        let names = self.list(RUNS)?;
+        let numbers =
+            names.iter().filter_map(|name| name.strip_suffix(&suffix)?.parse::<u64>().ok());
+        let mut bases = Vec::from_iter(numbers.filter(|it| *it <= self.manifest.runs_count));
+        if bases.is_empty() || self.run_path(1).exists() {
+            bases.push(0);
+        }
+        bases.sort_unstable_by(|one, other| other.cmp(one));
+        Ok(bases)
+    }
+
+    /// Reads one of [`Self::bases`], and the committed runs after it.
+    pub fn runs(&self, base: u64) -> impl Iterator<Item = Result<Run, BrokenRun>> {
+        let mut previous = (base == 0).then(String::new);
+        (base.max(1)..=self.manifest.runs_count).map(move |number| {
+            let path = if number == base { self.base_path(number) } else { self.run_path(number) };
+            let expected = previous.take();
+            let mut run =
+                read_run(&path).map_err(|error| BrokenRun { error, is_cut: is_cut(&path) })?;
+            run.number = number;
+            if number == base {
+                run.checksum.clone_from(&run.previous_checksum);
+            }
+            let is_last = number == self.manifest.runs_count;
+            if expected.is_some_and(|expected| expected != run.previous_checksum)
+                || (is_last && run.checksum != self.manifest.last_checksum)
+            {
+                let error = damaged(&path, "and the files beside it belong to different backups");
+                return Err(BrokenRun { error, is_cut: false });
+            }
+            previous = Some(run.checksum.clone());
+            Ok(run)
+        })
+    }
+
+    /// Fails if a committed file is missing or has another size.
+    pub fn check_size(&self, file: &DataFile) -> Result<(), ToolError> {
+        let path = self.path.join(&file.path);
+        let actual = fs::metadata(&path).map_err(file_error("read", &path))?.len();
+        if actual != file.bytes_len {
+            let problem = format!("has {actual} bytes instead of {}", file.bytes_len);
+            return Err(damaged(&path, &problem));
+        }
+        Ok(())
+    }
+
+    /// Returns the sorted names in a subdirectory, which may be missing.
+    fn list(&self, name: &str) -> Result<Vec<String>, ToolError> {
+        let path = self.path.join(name);
+        let entries = match fs::read_dir(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries.and_then(Iterator::collect::<io::Result<Vec<_>>>),
+        };
+        let entries = entries.map_err(file_error("list", &path))?;
+        let mut names =
+            Vec::from_iter(entries.iter().filter_map(|it| it.file_name().into_string().ok()));
+        names.sort();
+        Ok(names)
+    }
+
+    fn base_path(&self, number: u64) -> PathBuf {
+        self.path.join(RUNS).join(format!("{number:010}{BASE}.json"))
     }
 
     fn run_path(&self, number: u64) -> PathBuf {
@@ -127,54 +197,89 @@ impl DirectoryWriter {
         }
         let next = self.directory.run_path(manifest.runs_count + 1);
         if next.exists() {
-            let (run, _): (Run, _) = read_json(&next)?;
-            for file in run.files.iter().map(|file| path.join(file.path())).chain([next]) {
-                match fs::remove_file(&file) {
-                    Err(error) if error.kind() == ErrorKind::NotFound => {}
-                    removed => removed
-                        .and_then(|()| sync_dir(parent_of(&file)))
-                        .map_err(file_error("remove", &file))?,
-                }
-            }
+            let run = read_run(&next)?;
+            remove_each(&Vec::from_iter(run.data.iter().map(|file| path.join(&file.path))))?;
+            remove_each(&[next])?;
         }
         let partial = path.join(PARTIAL);
         remove_tree(&partial).map_err(file_error("remove", &partial))
     }
 
-    /// Returns the path at which a run writes a file before the commit.
-    pub fn partial_path(&self, name: impl AsRef<Path>) -> Result<PathBuf, ToolError> {
-        let partial = self.directory.path.join(PARTIAL);
-        create_dirs(&partial)?;
-        Ok(partial.join(name))
+    /// Returns the directory in which a new file has its index as its name until the commit.
+    pub fn partial_dir(&self) -> PathBuf {
+        self.directory.path.join(PARTIAL)
     }
 
-    /// Commits a run, or only the new `manifest`. `partial` has the present path of each file.
-    pub fn commit(
-        &mut self,
-        mut manifest: Manifest,
-        run: Option<(Run, Vec<PathBuf>)>,
-    ) -> Result<(), ToolError> {
-        let root = &self.directory.path;
-        if let Some((mut run, partial)) = run {
-            sync_each(&partial, &|path| File::open(path)?.sync_all())?;
+    /// Commits a run, or only the new `manifest`.
+    pub fn commit(&mut self, mut manifest: Manifest, run: Option<Run>) -> Result<(), ToolError> {
+        if let Some(mut run) = run {
             run.previous_checksum = manifest.last_checksum;
             manifest.runs_count += 1;
+            let moves = self.name_files(&mut run, &format!("{:010}", manifest.runs_count))?;
             let run_path = self.directory.run_path(manifest.runs_count);
             create_dirs(parent_of(&run_path))?;
             manifest.last_checksum = self.write_json(&run_path, &run)?;
-
-            let mut dirs = BTreeSet::from([root.clone()]);
-            for (file, from) in run.files.iter().zip(&partial) {
-                let to = root.join(file.path());
-                create_dirs(parent_of(&to))?;
-                fs::rename(from, &to).map_err(file_error("write", &to))?;
-                dirs.extend(to.ancestors().skip(1).take(2).map(Path::to_owned));
-            }
-            sync_each(&Vec::from_iter(dirs), &sync_dir)?;
+            self.move_files(&moves)?;
         }
-        self.write_json(&root.join(MANIFEST), &manifest)?;
+        self.write_json(&self.directory.path.join(MANIFEST), &manifest)?;
         self.directory.manifest = manifest;
         Ok(())
+    }
+
+    /// Commits a base, which replaces the run with its number and all before.
+    pub fn commit_base(&self, base: &mut Run) -> Result<(), ToolError> {
+        let stem = format!("{:010}{BASE}", base.number);
+        let moves = self.name_files(base, &stem)?;
+        self.move_files(&moves)?;
+        self.write_json(&self.directory.base_path(base.number), base).map(drop)
+    }
+
+    /// Deletes what the latest base has replaced. It can be repeated after a kill.
+    pub fn remove_replaced(&self, base: &Run) -> Result<(), ToolError> {
+        let root = &self.directory.path;
+        let own = self.directory.base_path(base.number);
+        let mut runs = Vec::new();
+        for name in self.directory.list(RUNS)? {
+            let number = name.split_once('.').and_then(|(number, _)| number.parse::<u64>().ok());
+            let path = root.join(RUNS).join(&name);
+            if number.is_some_and(|number| number <= base.number) && path != own {
+                runs.push(path);
+            }
+        }
+        // In this order, no moment is on offer after its files are gone.
+        remove_each(&runs)?;
+
+        let mut obsolete = base.obsolete.clone();
+        // A base that was killed before its commit may have left files.
+        let names = self.directory.list(DATA)?.into_iter().filter(|name| name.contains(BASE));
+        let kept = BTreeSet::from_iter(base.data.iter().map(|file| &file.path));
+        let paths = names.map(|name| Path::new(DATA).join(name));
+        obsolete.extend(paths.filter(|path| !kept.contains(path)));
+        remove_each(&Vec::from_iter(obsolete.iter().map(|path| root.join(path))))
+    }
+
+    /// Syncs and names the new files. Returns the present and the final path of each.
+    fn name_files(&self, run: &mut Run, stem: &str) -> Result<Vec<(PathBuf, PathBuf)>, ToolError> {
+        let mut moves = Vec::new();
+        for (index, file) in run.data.iter_mut().enumerate() {
+            if file.path.as_os_str().is_empty() {
+                file.path = Path::new(DATA).join(format!("{stem}.{index}.log"));
+                let from = self.partial_dir().join(index.to_string());
+                moves.push((from, self.directory.path.join(&file.path)));
+            }
+        }
+        let partial = Vec::from_iter(moves.iter().map(|(from, _)| from.clone()));
+        sync_each(&partial, &|path| File::open(path)?.sync_all())?;
+        Ok(moves)
+    }
+
+    fn move_files(&self, moves: &[(PathBuf, PathBuf)]) -> Result<(), ToolError> {
+        let root = &self.directory.path;
+        create_dirs(&root.join(DATA))?;
+        for (from, to) in moves {
+            fs::rename(from, to).map_err(file_error("write", to))?;
+        }
+        sync_each(&[root.join(DATA), root.clone()], &sync_dir)
     }
 
     /// Replaces a file atomically and durably, and returns the checksum of its content.
@@ -184,7 +289,8 @@ impl DirectoryWriter {
         let envelope = Envelope { version: VERSION, checksum, content: &content };
         let text = serde_json::to_string(&envelope).expect("the fields are plain values") + "\n";
 
-        let partial = self.partial_path("next.json")?;
+        create_dirs(&self.partial_dir())?;
+        let partial = self.partial_dir().join("next.json");
         let write = || {
             let mut file = append_to(&partial)?;
             file.set_len(0)?;
@@ -210,15 +316,6 @@ pub(super) fn append_to(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).mode(0o600).open(path)
 }
 
-/// Fails if a committed file is missing or has another size.
-pub(super) fn check_size(path: &Path, expected: u64) -> Result<(), ToolError> {
-    let actual = fs::metadata(path).map_err(file_error("read", path))?.len();
-    if actual != expected {
-        return Err(damaged(path, &format!("has {actual} bytes instead of {expected}")));
-    }
-    Ok(())
-}
-
 pub(super) fn new_digest() -> Digest {
     Digest::new(CrcAlgorithm::Crc64Nvme)
 }
@@ -242,7 +339,27 @@ pub(super) fn damaged(path: &Path, problem: &str) -> ToolError {
     ToolError::new(ToolErrorKind::DamagedBackup, message).hint(DAMAGE_HINT)
 }
 
-fn read_json<T: DeserializeOwned>(path: &Path) -> Result<(T, String), ToolError> {
+fn read_run(path: &Path) -> Result<Run, ToolError> {
+    let (mut run, checksum, version): (Run, _, _) = read_json(path)?;
+    run.checksum = checksum;
+    if version == 1 {
+        run.upgrade();
+    }
+    if !run.is_valid() {
+        return Err(damaged(path, "names a file that is not its own"));
+    }
+    Ok(run)
+}
+
+fn is_cut(path: &Path) -> bool {
+    match fs::read(path) {
+        Ok(bytes) => serde_json::from_slice::<IgnoredAny>(&bytes).is_err_and(|it| it.is_eof()),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    }
+}
+
+/// Returns the content, its checksum and its format version.
+fn read_json<T: DeserializeOwned>(path: &Path) -> Result<(T, String, u32), ToolError> {
     #[derive(Deserialize)]
     struct Versioned {
         version: u32,
@@ -251,9 +368,9 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<(T, String), ToolError>
     let bytes = fs::read(path).map_err(file_error("read", path))?;
     let invalid = |error: serde_json::Error| damaged(path, &format!("is not valid: {error}"));
     let Versioned { version } = serde_json::from_slice(&bytes).map_err(invalid)?;
-    if version != VERSION {
+    if !(1..=VERSION).contains(&version) {
         let message = format!(
-            "{} has format version {version}, and this klog reads only version {VERSION}",
+            "{} has format version {version}, and this klog reads only up to version {VERSION}",
             path.display()
         );
         return Err(ToolError::new(ToolErrorKind::DamagedBackup, message).hint("upgrade klog"));
@@ -262,7 +379,7 @@ fn read_json<T: DeserializeOwned>(path: &Path) -> Result<(T, String), ToolError>
     if checksum != checksum_of(content.get()) {
         return Err(damaged(path, "has a wrong checksum"));
     }
-    Ok((serde_json::from_str(content.get()).map_err(invalid)?, checksum))
+    Ok((serde_json::from_str(content.get()).map_err(invalid)?, checksum, version))
 }
 
 fn checksum_of(text: &str) -> String {
@@ -287,7 +404,22 @@ fn require_empty(path: &Path) -> Result<(), ToolError> {
     Err(ToolError::invalid(message).hint("name a new or empty directory"))
 }
 
-fn create_dirs(path: &Path) -> Result<(), ToolError> {
+/// Removes those of the files that exist, in order and durably.
+fn remove_each(paths: &[PathBuf]) -> Result<(), ToolError> {
+    let mut dirs = BTreeSet::new();
+    for path in paths {
+        match fs::remove_file(path) {
+            Ok(()) => {
+                dirs.insert(parent_of(path).to_owned());
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            Err(error) => return Err(file_error("remove", path)(error)),
+        }
+    }
+    sync_each(&Vec::from_iter(dirs), &sync_dir)
+}
+
+pub(super) fn create_dirs(path: &Path) -> Result<(), ToolError> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(file_error("create", path))
 }
 

@@ -1,16 +1,16 @@
 //! The contents of a backup's manifest and run files. Every later release must read them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Component, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use crate::client::{ConfigEntry, ConfigSource};
-use crate::registry::archive::Archive;
+use crate::registry::archive::{Archive, ArchiveChanges};
 use crate::tools::admin::topic_config::{Configs, inherited_values, overrides};
 use crate::types::{Offset, PartitionIndex, TopicName, TopicPartition};
 
-pub(super) const VERSION: u32 = 1;
+pub(super) const VERSION: u32 = 2;
 
 /// Says which runs are committed. It is the only file that changes.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -26,9 +26,15 @@ pub(super) struct Manifest {
     pub time_ms: i64,
 }
 
-/// What one run has added.
+/// What one run has added, or a base: all that is still needed of a run and those before it.
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub(super) struct Run {
+    #[serde(skip)]
+    pub number: u64,
+    /// What the next run has as its `previous_checksum`.
+    #[serde(skip)]
+    pub checksum: String,
+    /// A base has the checksum of the last run that it replaces.
     pub previous_checksum: String,
     /// The time of the complete run before it, or 0.
     pub since_ms: i64,
@@ -37,7 +43,20 @@ pub(super) struct Run {
     /// An incomplete run only spares the next one its work. A restore needs a complete one after it.
     pub is_complete: bool,
     pub changes: State,
-    pub files: Vec<SavedFile>,
+    #[serde(default)]
+    pub data: Vec<DataFile>,
+    #[serde(default)]
+    pub pieces: BTreeMap<TopicKey, Vec<SavedPieces>>,
+    /// The topics that lacked records when it read them. The moments after the time and before the
+    /// run may have had those records.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub gaps: BTreeMap<TopicKey, i64>,
+    /// The files that a base has made obsolete.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub obsolete: Vec<PathBuf>,
+    /// Version 1 has these instead of `data` and `pieces`.
+    #[serde(default, skip_serializing)]
+    pub files: Vec<PartitionFile>,
     /// What the cluster had lost. A run that was killed may not have reported it.
     pub losses: Vec<String>,
 }
@@ -51,6 +70,9 @@ pub(super) struct State {
     /// The topics that the cluster has, and the backup lacks.
     pub unsaved_topics: Option<BTreeSet<String>>,
     pub schemas: Option<Archive>,
+    /// Only the first run with schemas has them all. Later runs have these.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub schema_changes: Vec<ArchiveChanges>,
     /// The text of a `cluster.yaml` for each of its keys, such as `acls`.
     pub definitions: BTreeMap<String, String>,
 }
@@ -72,6 +94,7 @@ pub(super) struct SavedTopic {
     /// Whether records with schema ids have been saved since the schemas last were.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_schemas: bool,
+    /// A deleted topic has none once its records have expired.
     pub partitions: Vec<SavedPartition>,
 }
 
@@ -84,10 +107,27 @@ pub(super) struct SavedPartition {
     /// The leader epoch of the record before `end`.
     pub epoch: Option<i32>,
     /// The time up to which the partition is saved, if that is not the time of the run.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub behind_since_ms: Option<i64>,
-    /// Whether compaction has removed offsets that were not saved, and the keys are not compared yet.
+    /// The same, apart from the records that an open transaction hides from consumers too.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub unread_since_ms: Option<i64>,
+    /// Whether compaction may have removed the tombstone of a saved value before it was saved.
+    #[serde(default, skip_serializing_if = "is_default")]
     pub may_lack_tombstones: bool,
+    /// When the partition was last saved afresh, or 0. Only the pieces of this series count.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub series: i64,
+    /// Whether the series has never reached the end of the log.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_partial: bool,
+    /// The transactions whose markers follow `end`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub open: Transactions,
 }
+
+/// The first offset of each transaction, by its producer id.
+pub(super) type Transactions = BTreeMap<i64, i64>;
 
 /// Both maps are empty if the broker does not describe configs.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -109,31 +149,107 @@ pub(super) struct SavedGroup {
     pub configs: Option<Configs>,
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub(super) struct SavedFile {
-    pub topic: TopicKey,
-    pub partition: u32,
-    pub kind: FileKind,
-    /// The number in the file's name.
-    pub base: i64,
-    /// The records before this offset do not count. A trim can end within a batch.
-    pub start: i64,
-    /// The partition's [`SavedPartition::end`] after this file.
-    pub end: i64,
-    /// Its records were written to the cluster after this time.
-    pub since_ms: i64,
-    pub records_count: u64,
+/// A file of record batches.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+pub(super) struct DataFile {
+    /// Relative to the backup. It is empty until the commit.
+    pub path: PathBuf,
     pub bytes_len: u64,
-    pub checksum: String,
+    /// The records before this offset do not count. A trim can end within a batch.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub start: i64,
+    /// Whether it has the small pieces of any topics.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_shared: bool,
+    /// Set for a file of version 1, which is one piece of any size without transaction markers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub whole: Option<Box<WholeFile>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum FileKind {
-    /// The batches of the cluster.
-    Records,
-    /// Replacements for lost tombstones. Each has the offset of the record that it deletes.
-    Tombstones,
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(super) struct WholeFile {
+    pub checksum: String,
+    /// Whether it has replacements for lost tombstones, at the offsets of the records that they delete.
+    pub has_tombstones: bool,
+    /// Whether the piece's count includes records before the start.
+    pub is_overcounted: bool,
+}
+
+/// What a run has saved of one series of a partition.
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct SavedPieces {
+    pub partition: u32,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub series: i64,
+    /// The records were written to the cluster after this time. The default is the run's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub since_ms: Option<i64>,
+    pub pieces: Vec<Piece>,
+}
+
+/// Consecutive batches of one partition within a file. A restore keeps millions of these in memory.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+#[serde(from = "PieceFields", into = "PieceFields")]
+pub(super) struct Piece {
+    /// The index of its file.
+    pub file: u32,
+    pub position: u32,
+    pub bytes_len: u32,
+    /// The offset after its last batch.
+    pub end: i64,
+    pub records_count: u32,
+    /// The low half of the checksum of its bytes.
+    pub checksum: u32,
+}
+
+type PieceFields = (u32, u32, u32, i64, u32, u32);
+
+/// A file of version 1.
+#[derive(Debug, Deserialize)]
+pub(super) struct PartitionFile {
+    topic: TopicKey,
+    partition: u32,
+    kind: String,
+    base: i64,
+    start: i64,
+    end: i64,
+    since_ms: i64,
+    records_count: u32,
+    bytes_len: u64,
+    checksum: String,
+}
+
+impl Run {
+    /// Converts a run of version 1.
+    pub fn upgrade(&mut self) {
+        for partition in self.changes.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
+            partition.unread_since_ms = partition.behind_since_ms;
+        }
+        for (index, file) in (0..).zip(std::mem::take(&mut self.files)) {
+            let has_tombstones = file.kind == "tombstones";
+            if has_tombstones {
+                self.gaps.insert(file.topic.clone(), file.since_ms);
+            }
+            let PartitionFile { partition, base, start, end, records_count, bytes_len, .. } = file;
+            let path = file.path(has_tombstones);
+            let is_overcounted = start > base;
+            let whole = WholeFile { checksum: file.checksum, has_tombstones, is_overcounted };
+            let whole = Some(Box::new(whole));
+            self.data.push(DataFile { path, bytes_len, start, is_shared: false, whole });
+            let pieces = vec![Piece { file: index, end, records_count, ..Piece::default() }];
+            let saved = SavedPieces { partition, series: 0, since_ms: Some(file.since_ms), pieces };
+            self.pieces.entry(file.topic).or_default().push(saved);
+        }
+    }
+
+    /// Returns whether it names only its own files, and only such within the backup.
+    pub fn is_valid(&self) -> bool {
+        let is_inside =
+            |path: &PathBuf| path.components().all(|part| matches!(part, Component::Normal(_)));
+        let mut pieces = self.pieces.values().flatten().flat_map(|saved| &saved.pieces);
+        self.data.iter().map(|file| &file.path).chain(&self.obsolete).all(is_inside)
+            && pieces.all(|piece| (piece.file as usize) < self.data.len())
+    }
 }
 
 impl State {
@@ -143,18 +259,33 @@ impl State {
         self.groups.extend(changes.groups);
         self.definitions.extend(changes.definitions);
         self.unsaved_topics = changes.unsaved_topics.or(self.unsaved_topics.take());
-        self.schemas = changes.schemas.or(self.schemas.take());
+        if changes.schemas.is_some() {
+            self.schemas = changes.schemas;
+        }
+        for changes in changes.schema_changes {
+            match &mut self.schemas {
+                Some(schemas) => schemas.apply_changes(changes),
+                None => self.schema_changes.push(changes),
+            }
+        }
     }
 
     pub fn changes_since(&self, earlier: &State) -> State {
+        let both = self.schemas.as_ref().zip(earlier.schemas.as_ref());
+        let schema_changes = both.and_then(|(now, earlier)| now.changes_since(earlier));
         State {
             topics: changed(&self.topics, &earlier.topics),
             configs: changed(&self.configs, &earlier.configs),
             groups: changed(&self.groups, &earlier.groups),
             definitions: changed(&self.definitions, &earlier.definitions),
             unsaved_topics: unless_equal(&self.unsaved_topics, &earlier.unsaved_topics),
-            schemas: unless_equal(&self.schemas, &earlier.schemas),
+            schemas: if both.is_some() { None } else { self.schemas.clone() },
+            schema_changes: Vec::from_iter(schema_changes),
         }
+    }
+
+    pub fn partition(&self, key: &TopicKey, index: u32) -> Option<&SavedPartition> {
+        self.topics.get(key)?.partitions.get(index as usize)
     }
 
     /// Returns the latest generation of a topic.
@@ -218,25 +349,51 @@ impl SavedConfigs {
     }
 }
 
-impl SavedFile {
-    /// Returns the path within the backup. The first generations form a Kafka data directory.
-    pub fn path(&self) -> PathBuf {
-        let SavedFile { topic: TopicKey { name, generation }, partition, base, end, .. } = self;
+impl DataFile {
+    pub fn has_tombstones(&self) -> bool {
+        self.whole.as_ref().is_some_and(|whole| whole.has_tombstones)
+    }
+
+    /// Returns the size of one of its pieces.
+    pub fn len_of(&self, piece: &Piece) -> u64 {
+        if self.whole.is_some() { self.bytes_len } else { piece.bytes_len.into() }
+    }
+}
+
+impl From<PieceFields> for Piece {
+    fn from((file, position, bytes_len, end, records_count, checksum): PieceFields) -> Piece {
+        Piece { file, position, bytes_len, end, records_count, checksum }
+    }
+}
+
+impl From<Piece> for PieceFields {
+    fn from(it: Piece) -> PieceFields {
+        (it.file, it.position, it.bytes_len, it.end, it.records_count, it.checksum)
+    }
+}
+
+impl PartitionFile {
+    fn path(&self, has_tombstones: bool) -> PathBuf {
+        let PartitionFile { topic: TopicKey { name, generation }, partition, base, end, .. } = self;
         let mut path = PathBuf::new();
         if *generation > 1 {
             path.push(format!("generation.{generation}"));
         }
         path.push(format!("{name}-{partition}"));
-        path.join(match self.kind {
-            FileKind::Records => format!("{base:020}.log"),
-            FileKind::Tombstones => format!("{end:020}.{base}.tombstones"),
-        })
+        if has_tombstones {
+            return path.join(format!("{end:020}.{base}.tombstones"));
+        }
+        path.join(format!("{base:020}.log"))
     }
 }
 
 /// Converts a stored offset.
 pub(super) fn offset(number: i64) -> Offset {
     Offset::new(number).unwrap_or_default()
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 fn changed<K: Clone + Ord, V: Clone + PartialEq>(

@@ -1,12 +1,13 @@
 //! Saves a cluster to a directory, and restores it to any moment.
 //!
-//! A backup is a series of runs. Each run adds segment files, and one file that describes them.
+//! A backup is a series of runs. Each run adds files of record batches, and one file that describes them.
 //! `docs/reference/storage.md` has the format.
 
-mod deletions;
 mod directory;
+mod expiry;
 mod format;
 mod groups;
+mod history;
 mod moment;
 mod offsets;
 mod restore;
@@ -17,7 +18,8 @@ mod segment;
 mod selected;
 mod verify;
 
-pub use moment::{Moment, MomentParams};
+pub use history::MomentParams;
+pub use moment::Moment;
 pub use offsets::SavedOffsets;
 pub use restore::{Restore, RestoreParams, RestoreSummary};
 pub use save::{Backup, BackupParams, RunSummary};

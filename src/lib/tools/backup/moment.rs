@@ -1,32 +1,22 @@
 //! Selects what a cluster had at one moment from the runs of its backup.
 //!
 //! The time of a run is better evidence than a timestamp, which a producer chooses. So timestamps
-//! decide only in a file whose records were written around that moment.
+//! decide only in a piece whose records were written around that moment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::directory::Directory;
-use super::format::{Run, SavedGroups, State, TopicKey};
-use super::selected::{MomentFile, MomentPartition, MomentTopic};
+use super::format::TopicKey;
+use super::history::{History, MomentParams};
+use super::segment::DataFiles;
+use super::selected::MomentTopic;
 use super::verify::Depth;
 use crate::records::text::{count_of, list_of};
 use crate::records::time::format_time;
 use crate::registry::archive::Archive;
 use crate::registry::serdes::RecordPart;
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
-
-/// What to select from a backup.
-pub struct MomentParams<'a> {
-    /// The moment. The default is that of the last run.
-    pub until_ms: Option<i64>,
-    /// Selects topics by name.
-    pub is_selected: &'a dyn Fn(&str) -> bool,
-    /// The topics that must be there, even if the cluster had deleted them.
-    pub exact_names: &'a [String],
-    /// Whether to select the topics and records that the cluster had deleted by then.
-    pub includes_deleted: bool,
-}
 
 /// The topics, groups and schemas of one moment.
 pub struct Moment {
@@ -36,23 +26,15 @@ pub struct Moment {
     pub time_ms: i64,
     /// The texts that [`Backup::run`](super::Backup::run) was given.
     pub definitions: BTreeMap<String, String>,
+    /// Whether the topics may lack records of that moment.
+    pub allows_loss: bool,
     pub(super) directory: Directory,
+    pub(super) files: DataFiles,
     pub(super) until_ms: Option<i64>,
     pub(super) includes_deleted: bool,
     pub(super) schemas: Archive,
     /// The subjects of the topics that are not selected.
     pub(super) other_subjects: BTreeSet<String>,
-}
-
-/// The runs of a backup, divided at a moment.
-#[derive(Default)]
-struct History {
-    before: State,
-    /// The first value of each entry after the moment.
-    after: State,
-    /// The groups of the run that spans the moment.
-    spanning_groups: BTreeMap<TopicKey, SavedGroups>,
-    files: BTreeMap<TopicKey, Vec<MomentFile>>,
 }
 
 impl Moment {
@@ -63,7 +45,8 @@ impl Moment {
         reporter: &dyn Reporter,
     ) -> Result<Moment, ToolError> {
         let directory = Directory::open(path)?;
-        let last_ms = directory.manifest.time_ms;
+        let mut history = History::read(&directory, params, reporter)?;
+        let last_ms = history.last_ms;
         if last_ms == 0 {
             let message = format!("{} has no complete backup yet", path.display());
             let error = ToolError::new(ToolErrorKind::DamagedBackup, message);
@@ -71,15 +54,15 @@ impl Moment {
         }
         let time_ms = params.until_ms.map_or(last_ms, |until_ms| until_ms.min(last_ms));
         if params.until_ms > Some(last_ms) {
-            reporter.warn(&format!("the backup ends at {}, before --until", format_time(last_ms)));
+            let message = format!("the backup ends at {}, before --until", format_time(last_ms));
+            accept_loss(message, last_ms, params, reporter)?;
         }
 
-        let mut history = History::read(&directory, time_ms, params.is_selected)?;
         let mut schemas = history.before.schemas.take().unwrap_or_default();
         let mut definitions = std::mem::take(&mut history.after.definitions);
         definitions.append(&mut history.before.definitions);
         // A record may use a schema that was registered after the last run before it.
-        if history.files.values().flatten().any(|file| file.until_ms.is_some()) {
+        if history.is_cut {
             schemas.add_missing(history.after.schemas.take().unwrap_or_default());
         }
         let mut moment = Moment {
@@ -87,6 +70,8 @@ impl Moment {
             time_ms,
             definitions,
             directory,
+            files: std::mem::take(&mut history.files),
+            allows_loss: params.allows_loss,
             until_ms: params.until_ms,
             includes_deleted: params.includes_deleted,
             schemas,
@@ -102,20 +87,28 @@ impl Moment {
         params: &MomentParams<'_>,
         reporter: &dyn Reporter,
     ) -> Result<(), ToolError> {
-        let keys = history.before.topics.keys().chain(history.after.topics.keys());
+        let topics = history.before.topics.iter().chain(&history.after.topics);
+        let keys = topics.filter(|(_, topic)| !topic.partitions.is_empty()).map(|(key, _)| key);
         let keys = Vec::from_iter(BTreeSet::from_iter(keys.cloned()));
         let mut deleted = Vec::new();
+        let mut inexact = BTreeMap::new();
         for generations in keys.chunk_by(|one, next| one.name == next.name) {
             let name = generations[0].name.as_str();
             let mut topic = None;
             if (params.is_selected)(name) {
                 topic = self.existing_generation(history, generations)?;
+                // A topic without a record from before the moment may have lost them all.
+                let key = topic.as_ref().map_or(&generations[0], |topic| &topic.key);
+                inexact.extend(history.exact_before(key).map(|ms| (name, ms)));
             }
             let is_deleted = |topic: &mut MomentTopic| {
                 history.before.topics.get(&topic.key).is_some_and(|saved| saved.is_deleted)
             };
             if !params.includes_deleted && !params.exact_names.iter().any(|it| it == name) {
                 deleted.extend(topic.take_if(is_deleted).map(|_| name));
+            }
+            if deleted.last() == Some(&name) {
+                inexact.remove(name);
             }
             let Some(topic) = topic else {
                 self.other_subjects
@@ -134,6 +127,14 @@ impl Moment {
         }
 
         let time = format_time(self.time_ms);
+        if let Some(exact_ms) = inexact.values().min() {
+            let message = format!(
+                "the backup may lack records that {} had at {time}: they were deleted or compacted \
+                 before a run saved them, or no run has read them",
+                list_of(inexact.keys())
+            );
+            accept_loss(message, *exact_ms, params, reporter)?;
+        }
         if !deleted.is_empty() {
             reporter.warn(&format!(
                 "leaving out the topics that had been deleted by {time}: {}; to restore one, name it \
@@ -172,7 +173,7 @@ impl Moment {
             {
                 continue;
             }
-            topic.verify(&self.directory.path, Depth::Records, &self.schemas)?;
+            topic.verify((&self.files, &self.schemas), Depth::Records, self.allows_loss)?;
             if topic.records_count() > 0 {
                 return Ok(Some(topic));
             }
@@ -208,20 +209,38 @@ impl Moment {
         }
     }
 
-    /// Reads all files that the moment needs, and fails unless they are intact.
+    /// Reads the pieces that the moment needs, and fails unless they are intact.
     pub fn verify(&mut self, depth: Depth) -> Result<(), ToolError> {
         // The records show which schemas of other topics they need.
         let needs_ids = self.schemas.subjects().any(|it| self.other_subjects.contains(it));
         let depth = if needs_ids { Depth::Records } else { depth };
         for topic in &mut self.topics {
-            topic.verify(&self.directory.path, depth, &self.schemas)?;
+            match topic.verify((&self.files, &self.schemas), depth, self.allows_loss) {
+                Err(error) if matches!(error.kind, ToolErrorKind::DamagedBackup) => {
+                    return Err(error.hint(
+                        "copy that file again from an intact copy of the backup, or restore the \
+                         rest with --allow-loss",
+                    ));
+                }
+                verified => verified?,
+            }
         }
         Ok(())
     }
 
-    /// Reports the saved records that are not selected because the cluster had deleted them.
-    pub fn report_deleted_records(&self, reporter: &dyn Reporter) {
-        let count = |topic: &MomentTopic| topic.contents().map(|it| it.deleted_count).sum::<u64>();
+    /// Reports the saved records that are damaged, or that the cluster had deleted.
+    pub fn report_left_out(&self, reporter: &dyn Reporter) {
+        for partition in self.topics.iter().flat_map(|topic| &topic.partitions) {
+            let mut damaged = partition.contents.iter().flat_map(|it| it.damaged.values());
+            if let Some(first) = damaged.next() {
+                reporter.warn(&format!("{first}; leaving out what is damaged of {}", partition.tp));
+            }
+        }
+        // A target that an earlier run has fed may have them.
+        let count = |topic: &MomentTopic| {
+            let new = topic.partitions.iter().filter(|partition| partition.written_end == 0);
+            new.flat_map(|partition| &partition.contents).map(|it| it.deleted_count).sum::<u64>()
+        };
         let topics = Vec::from_iter(self.topics.iter().filter(|topic| count(topic) > 0));
         if !topics.is_empty() {
             reporter.warn(&format!(
@@ -235,100 +254,25 @@ impl Moment {
     }
 }
 
-impl History {
-    fn read(
-        directory: &Directory,
-        time_ms: i64,
-        is_selected: &dyn Fn(&str) -> bool,
-    ) -> Result<History, ToolError> {
-        let mut history = History::default();
-        let mut changes = State::default();
-        let mut files = Vec::new();
-        directory.for_each_run(&mut |mut run: Run| {
-            changes.apply(std::mem::take(&mut run.changes));
-            files.extend(run.files.drain(..).filter(|file| is_selected(file.topic.name.as_str())));
-            if run.is_complete {
-                run.changes = std::mem::take(&mut changes);
-                run.files = std::mem::take(&mut files);
-                history.add(run, time_ms);
-            }
-        })?;
-        Ok(history)
+/// Fails unless the user accepts a state that may not be that of the moment.
+fn accept_loss(
+    message: String,
+    exact_ms: i64,
+    params: &MomentParams<'_>,
+    reporter: &dyn Reporter,
+) -> Result<(), ToolError> {
+    if params.allows_loss {
+        reporter.warn(&message);
+        return Ok(());
     }
-
-    fn add(&mut self, run: Run, time_ms: i64) {
-        let is_before = run.time_ms <= time_ms;
-        for saved in run.files.into_iter().filter(|file| is_before || file.since_ms < time_ms) {
-            let files = self.files.entry(saved.topic.clone()).or_default();
-            files.push(MomentFile { saved, until_ms: (!is_before).then_some(time_ms) });
-        }
-        if is_before {
-            return self.before.apply(run.changes);
-        }
-        if run.since_ms < time_ms {
-            self.spanning_groups.clone_from(&run.changes.groups);
-        }
-        let earlier = std::mem::replace(&mut self.after, run.changes);
-        self.after.apply(earlier);
-    }
-
-    fn take_topic(&mut self, key: &TopicKey, includes_deleted: bool) -> MomentTopic {
-        let before = self.before.topics.get(key);
-        let after = self.after.topics.get(key);
-        let saved = before.or(after).expect("the key is from one of them");
-        let mut partitions = Vec::new();
-        partitions.resize_with(saved.partitions.len(), MomentPartition::default);
-        if let Some(before) = before
-            && !includes_deleted
-        {
-            for (partition, saved) in partitions.iter_mut().zip(&before.partitions) {
-                partition.start = saved.log_start;
-            }
-        }
-
-        let files = self.files.remove(key).unwrap_or_default();
-        let is_cut = files.iter().any(|file| file.until_ms.is_some());
-        for file in files {
-            let index = file.saved.partition as usize;
-            if index >= partitions.len() {
-                let count = after.map_or(0, |after| after.partitions.len()).max(index + 1);
-                partitions.resize_with(count, MomentPartition::default);
-            }
-            partitions[index].files.push(file);
-        }
-        let behind = saved.partitions.iter().filter_map(|partition| partition.behind_since_ms);
-        let configs = self.before.configs.get(key).or(self.after.configs.get(key));
-        MomentTopic {
-            key: key.clone(),
-            replicas: saved.replicas,
-            configs: configs.cloned().unwrap_or_default(),
-            behind_since_ms: if saved.is_deleted || is_cut { None } else { behind.min() },
-            groups: self.groups_of(key),
-            lacks_schemas: saved.lacks_schemas
-                || (is_cut && after.is_some_and(|it| it.lacks_schemas)),
-            partitions,
-        }
-    }
-
-    /// Returns offsets that no group had passed at the moment. A group may have been reset since the
-    /// run before, and a new group may have been anywhere.
-    fn groups_of(&self, key: &TopicKey) -> SavedGroups {
-        let before = self.before.groups.get(key);
-        let after = if before.is_some() { &self.spanning_groups } else { &self.after.groups };
-        let mut groups = before.cloned().unwrap_or_default();
-        for (name, later) in after.get(key).into_iter().flatten() {
-            let group = groups.entry(name.clone()).or_default();
-            group.is_share = later.is_share;
-            if group.configs.is_none() {
-                group.configs.clone_from(&later.configs);
-            }
-            for (partition, later) in &later.offsets {
-                let earlier = group.offsets.entry(*partition).or_default();
-                if later.0 < earlier.0 {
-                    earlier.clone_from(later);
-                }
-            }
-        }
-        groups
-    }
+    let hint = if exact_ms == 0 {
+        "no earlier moment is exact; to restore what the backup has, pass --allow-loss".to_owned()
+    } else {
+        format!(
+            "restore the latest exact moment with --until {}, or what the backup has with \
+             --allow-loss",
+            format_time(exact_ms)
+        )
+    };
+    Err(ToolError::new(ToolErrorKind::SourceGap, message).hint(hint))
 }

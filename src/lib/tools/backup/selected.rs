@@ -1,14 +1,14 @@
-//! The topics, partitions and files that a moment has selected.
+//! The topics, partitions and pieces that a moment has selected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, RangeInclusive};
-use std::path::Path;
 
-use super::format::{SavedConfigs, SavedFile, SavedGroups, TopicKey, offset};
-use super::segment::SegmentReader;
+use super::format::{Piece, SavedConfigs, SavedGroups, TopicKey, Transactions, offset};
+use super::segment::{DataFiles, SegmentReader};
 use crate::client::ConsumerRecord;
 use crate::tools::ToolError;
-use crate::types::TopicName;
+use crate::tools::admin::topic_config::CLEANUP_POLICY;
+use crate::types::{Offset, TopicName, TopicPartition};
 
 /// A topic of a [`Moment`](super::Moment).
 pub struct MomentTopic {
@@ -23,27 +23,46 @@ pub struct MomentTopic {
     pub(super) behind_since_ms: Option<i64>,
 }
 
-#[derive(Default)]
 pub(super) struct MomentPartition {
+    pub tp: TopicPartition,
+    pub series: i64,
     /// The cluster had deleted the records before this offset.
     pub start: i64,
-    pub files: Vec<MomentFile>,
-    /// `None` until the files are verified.
+    /// No selected record is at or after this offset.
+    pub end: i64,
+    /// The backup may have deleted the records before this offset.
+    pub kept_start: i64,
+    /// Where the moment of an earlier restore has ended, or 0.
+    pub written_end: i64,
+    /// Whether the pieces before that need not be read, because counting them is enough.
+    pub skips_written: bool,
+    pub pieces: Vec<Piece>,
+    /// The index of the first piece that was saved after the moment, and the moment.
+    pub cut: Option<(usize, i64)>,
+    /// The transactions that were open before that piece.
+    pub open: Transactions,
+    /// Those that were not committed at the moment, once the pieces are verified.
+    pub uncommitted: Transactions,
+    /// `None` until the pieces are verified.
     pub contents: Option<Contents>,
 }
 
-pub(super) struct MomentFile {
-    pub saved: SavedFile,
-    /// Set if records with later timestamps are left out.
-    pub until_ms: Option<i64>,
+/// Says which records of a piece belong to the moment.
+#[derive(Clone, Copy)]
+pub(super) struct Filter<'a> {
+    until_ms: Option<i64>,
+    has_markers: bool,
+    uncommitted: &'a Transactions,
 }
 
-/// The selected records of a partition or of one file.
+/// The selected records of a partition or of some of its pieces.
 #[derive(Default)]
 pub(super) struct Contents {
     pub records_count: u64,
-    /// The number of records in each file.
-    pub counts: Vec<u64>,
+    /// The number of records in each piece after the start that has another than its stored one.
+    pub counts: BTreeMap<usize, u64>,
+    /// What is wrong with each piece of which only the intact batches count.
+    pub damaged: BTreeMap<usize, String>,
     /// The number of records before each offset that a group has committed.
     pub counts_before: BTreeMap<i64, u64>,
     /// The number of saved records before the start.
@@ -88,12 +107,20 @@ impl MomentTopic {
         self.contents().filter_map(|contents| contents.times_ms.clone()).reduce(hull)
     }
 
+    pub(super) fn is_compacted(&self) -> bool {
+        self.configs.get(CLEANUP_POLICY).is_some_and(|policy| policy.contains("compact"))
+    }
+
+    pub(super) fn has_damage(&self) -> bool {
+        self.contents().any(|contents| !contents.damaged.is_empty())
+    }
+
     pub(super) fn contents(&self) -> impl Iterator<Item = &Contents> {
         self.partitions.iter().filter_map(|partition| partition.contents.as_ref())
     }
 }
 
-/// Receives a record, and the index of its file.
+/// Receives a record, and the index of its piece.
 type NumberedVisitor<'a> = dyn FnMut(usize, &ConsumerRecord<'_>) -> ControlFlow<()> + 'a;
 
 impl MomentPartition {
@@ -101,23 +128,64 @@ impl MomentPartition {
         self.contents.as_ref().map_or(0, |contents| contents.records_count)
     }
 
+    /// Continues an earlier restore.
+    pub fn select(&mut self, start: i64, written_end: i64, skips_written: bool) {
+        if (start, written_end, skips_written) != (self.start, self.written_end, self.skips_written)
+        {
+            self.contents = None;
+        }
+        self.start = start;
+        self.written_end = written_end;
+        self.skips_written = skips_written;
+    }
+
+    /// Returns the number of verified records in a piece.
+    pub fn count_in(&self, index: usize) -> u64 {
+        let piece = &self.pieces[index];
+        if piece.end <= self.start {
+            return 0;
+        }
+        let counted = self.contents.as_ref().and_then(|contents| contents.counts.get(&index));
+        counted.copied().unwrap_or(piece.records_count.into())
+    }
+
+    /// Reads a verified piece from an offset on.
+    pub fn read<'a>(
+        &'a self,
+        files: &'a DataFiles,
+        index: usize,
+        from: Offset,
+    ) -> SegmentReader<'a> {
+        let mut reader = files.read(&self.tp, &self.pieces[index], from.max(offset(self.start)));
+        reader.salvages = self.contents.as_ref().is_some_and(|it| it.damaged.contains_key(&index));
+        reader
+    }
+
+    pub fn filter(&self, files: &DataFiles, index: usize) -> Filter<'_> {
+        Filter {
+            until_ms: self.cut.filter(|(first, _)| index >= *first).map(|(_, ms)| ms),
+            has_markers: files.of(&self.pieces[index]).whole.is_none(),
+            uncommitted: &self.uncommitted,
+        }
+    }
+
     /// Visits the verified records after the first `skipped_count`, until `visit` returns `Break`.
     pub fn for_each_from(
         &self,
-        root: &Path,
+        files: &DataFiles,
         mut skipped_count: u64,
         visit: &mut NumberedVisitor<'_>,
     ) -> Result<(), ToolError> {
-        let counts = self.contents.iter().flat_map(|contents| &contents.counts);
-        for (index, (file, count)) in self.files.iter().zip(counts).enumerate() {
-            if skipped_count >= *count {
-                skipped_count -= count;
+        for index in 0..self.pieces.len() {
+            if let Some(left) = skipped_count.checked_sub(self.count_in(index)) {
+                skipped_count = left;
                 continue;
             }
-            let mut reader = SegmentReader::new(root, &file.saved, offset(self.start));
+            let filter = self.filter(files, index);
+            let mut reader = self.read(files, index, Offset::ZERO);
             while let Some(fetched) = reader.next()? {
                 let flow = fetched.for_each(|record| {
-                    if !file.has(record) {
+                    if !filter.has_record(record) {
                         return ControlFlow::Continue(());
                     }
                     let Some(left) = skipped_count.checked_sub(1) else {
@@ -135,30 +203,41 @@ impl MomentPartition {
     }
 }
 
-impl MomentFile {
-    pub fn has_timestamp(&self, ms: i64) -> bool {
-        self.until_ms.is_none_or(|until_ms| ms <= until_ms)
+impl Filter<'_> {
+    pub fn has_all(&self) -> bool {
+        self.until_ms.is_none() && self.uncommitted.is_empty()
     }
 
-    pub fn has(&self, record: &ConsumerRecord<'_>) -> bool {
-        self.has_timestamp(record.timestamp.map_or(-1, |time| time.0))
+    /// `producer_id` is set in a transaction, for which only the time of its commit counts.
+    pub fn has(&self, offset: i64, timestamp_ms: i64, producer_id: Option<i64>) -> bool {
+        match producer_id.filter(|_| self.has_markers) {
+            Some(id) => self.uncommitted.get(&id).is_none_or(|first| offset < *first),
+            None => self.until_ms.is_none_or(|until_ms| timestamp_ms <= until_ms),
+        }
+    }
+
+    pub fn has_record(&self, record: &ConsumerRecord<'_>) -> bool {
+        let producer = record.batch.producer.filter(|_| record.batch.transactional);
+        let timestamp_ms = record.timestamp.map_or(-1, |time| time.0);
+        self.has(record.offset.get(), timestamp_ms, producer.map(|(id, _)| id.get()))
     }
 }
 
 impl Contents {
-    /// Adds the next file of a partition.
-    pub fn append(&mut self, file: Contents) {
-        self.records_count += file.records_count;
-        self.counts.push(file.records_count);
-        for (mark, count) in file.counts_before {
+    /// Adds the next pieces of a partition.
+    pub fn append(&mut self, next: Contents) {
+        self.records_count += next.records_count;
+        self.counts.extend(next.counts);
+        self.damaged.extend(next.damaged);
+        for (mark, count) in next.counts_before {
             *self.counts_before.entry(mark).or_default() += count;
         }
-        self.deleted_count += file.deleted_count;
-        self.bytes_len += file.bytes_len;
-        self.has_null_key |= file.has_null_key;
-        self.batch_bytes_max = self.batch_bytes_max.max(file.batch_bytes_max);
-        self.times_ms = self.times_ms.take().into_iter().chain(file.times_ms).reduce(hull);
-        self.schema_ids.extend(file.schema_ids);
+        self.deleted_count += next.deleted_count;
+        self.bytes_len += next.bytes_len;
+        self.has_null_key |= next.has_null_key;
+        self.batch_bytes_max = self.batch_bytes_max.max(next.batch_bytes_max);
+        self.times_ms = self.times_ms.take().into_iter().chain(next.times_ms).reduce(hull);
+        self.schema_ids.extend(next.schema_ids);
     }
 
     /// Ignores the timestamp of a record that has none.

@@ -1,4 +1,8 @@
 //! Knows which topics of the target belong to this restore.
+//!
+//! A claim pairs the end of its moment in each source partition with the target's offset there. A
+//! later run counts back from that pair. So it need not read what the target has, and the backup may
+//! have expired it.
 
 use std::sync::Arc;
 
@@ -10,11 +14,15 @@ use crate::records::text::list_of;
 use crate::records::time::format_time;
 use crate::tools::admin::topic_config::Configs;
 use crate::tools::backup::format::TopicKey;
+use crate::tools::backup::selected::MomentPartition;
 use crate::tools::backup::verify::Depth;
 use crate::tools::copy::partitions_of;
 use crate::tools::write::job::Entries;
-use crate::tools::{ToolError, ToolErrorKind};
+use crate::tools::{Endpoint, ToolError, ToolErrorKind};
 use crate::types::{TopicName, TopicPartition};
+
+const EXPIRED: &str = "records that it was to get have expired from the backup";
+const LATER_STATE: &str = "it has a later state than the backup";
 
 /// Says that a topic has the first records of a moment, and no others.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -24,24 +32,44 @@ pub(super) struct Claim {
     topic_id: Option<String>,
     source: TopicKey,
     until_ms: Option<i64>,
+    /// What the user has written for that time, until the restore has ended.
+    #[serde(default)]
+    until_text: Option<String>,
     includes_deleted: bool,
-    /// The first source offset of each partition. A later run of the backup does not move it.
+    /// The first source offset of each partition. It moves only over records that the target has.
     starts: Vec<i64>,
-    /// The end offset of each partition before its first record.
+    /// The target's offset of the first record from there on.
     bases: Vec<i64>,
+    /// Where each partition ends once the run has written it. Release 0.3.0 did not store this.
+    #[serde(default)]
+    ends: Vec<PartitionEnd>,
+    /// Whether damaged records were left out.
+    #[serde(default)]
+    has_damage: bool,
     /// The saved overrides and the user's, as the topic last got them.
     pub configs: Configs,
+    /// The offset up to which each partition of the target is known to be written.
+    #[serde(skip)]
+    written: Vec<i64>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+struct PartitionEnd {
+    series: i64,
+    source: i64,
+    target: i64,
 }
 
 /// A topic of the target before a run.
 pub(super) enum Existing {
     Missing,
     Empty(TopicInfo),
-    Claimed(TopicInfo, Claim),
+    Claimed(TopicInfo, Box<Claim>),
 }
 
 impl Restore<'_> {
-    /// Returns the state of each target. Fails if one has other records.
+    /// Returns the state of each target. Fails if one has other records. A topic that the moment
+    /// cannot continue is left out, so that a standby still gets the others.
     pub(super) fn find_claims(&mut self, entries: &Entries) -> Result<Vec<Existing>, ToolError> {
         let cluster: Arc<Cluster> =
             self.to.wait(self.to.client.metadata(Topics::Named(&self.names)))?;
@@ -52,22 +80,23 @@ impl Restore<'_> {
         let mut occupied = Vec::new();
         for (index, name) in self.names.iter().enumerate() {
             let Some(topic) = cluster.topics.get(name).cloned() else {
-                states.push(Existing::Missing);
+                states.push(Ok(Existing::Missing));
                 continue;
             };
-            let claim = entries.get(&claim_key(name)).and_then(|it| serde_json::from_str(it).ok());
-            let claim =
-                claim.filter(|claim: &Claim| claim.topic_id == topic.id.map(|id| id.to_string()));
+            let claim = entries.get(&claim_key(name)).and_then(|it| Claim::parse(it, &topic));
             let is_empty = |tp| logs.of(&tp).is_some_and(|(start, end)| start == end);
             let is_empty = partitions_of(&topic).into_iter().all(is_empty);
-            // Its records have expired or were trimmed, and the user asks for them again.
-            let is_emptied = is_empty
-                && !entries.contains_key(WRITING_KEY)
-                && self.moment.topics[index].records_count() > 0;
-            match claim.map(|claim| self.check_claim(index, claim)) {
-                Some(_) if is_emptied => states.push(Existing::Empty(topic)),
-                Some(Ok(claim)) => states.push(Existing::Claimed(topic, claim)),
-                Some(Err(_)) | None if is_empty => states.push(Existing::Empty(topic)),
+            let source = &self.moment.topics[index].key;
+            let is_recreated = claim.as_ref().is_some_and(|claim| claim.source != *source);
+            match claim.map(|claim| self.check_flags(index, claim)) {
+                Some(Ok(mut claim)) if !is_recreated => {
+                    claim.load_written(name, source, entries);
+                    states.push(Ok(Existing::Claimed(topic, Box::new(claim))));
+                }
+                _ if is_empty => states.push(Ok(Existing::Empty(topic))),
+                Some(Ok(_)) => {
+                    states.push(Err(cannot_continue(name, "its source was recreated or truncated")))
+                }
                 Some(Err(error)) => return Err(error),
                 None => occupied.push(name),
             }
@@ -76,25 +105,126 @@ impl Restore<'_> {
             return Err(has_other_records(&list_of(occupied)));
         }
 
-        for (topic, state) in self.moment.topics.iter_mut().zip(&states) {
-            let Existing::Claimed(_, claim) = state else { continue };
-            for (partition, start) in topic.partitions.iter_mut().zip(&claim.starts) {
-                if std::mem::replace(&mut partition.start, *start) != *start {
-                    partition.contents = None;
+        let states = self.keep_topics(states, Restore::skip_written)?;
+        self.moment.verify(Depth::Batches)?;
+        self.keep_topics(states.into_iter().map(Ok).collect(), Restore::move_bases)
+    }
+
+    /// Applies a step to each claim, and leaves out the topics that have an error.
+    fn keep_topics(
+        &mut self,
+        mut states: Vec<Result<Existing, ToolError>>,
+        step: fn(&mut Self, usize, &mut Claim) -> Result<(), &'static str>,
+    ) -> Result<Vec<Existing>, ToolError> {
+        for (index, state) in states.iter_mut().enumerate() {
+            if let Ok(Existing::Claimed(_, claim)) = state
+                && let Err(reason) = step(self, index, claim)
+            {
+                *state = Err(cannot_continue(&self.names[index], reason));
+            }
+        }
+        let mut kept = Vec::new();
+        for state in states {
+            match state {
+                Ok(state) => kept.push(state),
+                Err(error) if self.names.len() == 1 => return Err(error),
+                Err(error) => {
+                    self.moment.topics.remove(kept.len());
+                    self.names.remove(kept.len());
+                    self.left_out.push(error);
                 }
             }
         }
-        self.moment.verify(Depth::Batches)?;
-        Ok(states)
+        Ok(kept)
     }
 
-    /// Fails unless the records of a claim are the first ones of this moment.
-    fn check_claim(&self, index: usize, claim: Claim) -> Result<Claim, ToolError> {
+    /// Tells the partitions of the moment what the target has of them.
+    fn skip_written(&mut self, index: usize, claim: &mut Claim) -> Result<(), &'static str> {
+        let topic = &self.moment.topics[index];
+        // New configs must suit all records, and the stored counts are those of intact pieces.
+        let counts_suffice = claim.configs == self.wanted_configs(topic)
+            && claim.until_ms.is_none()
+            && !claim.has_damage;
+        let is_compacted = topic.is_compacted();
+        if topic.partitions.len() < claim.starts.len() {
+            return Err(LATER_STATE);
+        }
+        let partitions = &mut self.moment.topics[index].partitions;
+        for (number, (partition, start)) in partitions.iter_mut().zip(&claim.starts).enumerate() {
+            let end = claim.ends.get(number);
+            if is_compacted && partition.series != end.map_or(0, |end| end.series) {
+                return Err("it was saved afresh, so the target may have keys that were deleted");
+            }
+            let Some(end) = end else {
+                if partition.kept_start > *start {
+                    return Err(EXPIRED);
+                }
+                partition.select(*start, 0, false);
+                continue;
+            };
+            if partition.end < end.source {
+                return Err(LATER_STATE);
+            }
+            if claim.written[number] < end.target {
+                partition.select(*start, end.source, false);
+            } else {
+                let start = partition.start.min(end.source).max(*start);
+                partition.select(start, end.source, counts_suffice);
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts back from the ends of a claim, now that the moment is verified.
+    fn move_bases(&mut self, index: usize, claim: &mut Claim) -> Result<(), &'static str> {
+        let topic = &self.moment.topics[index];
+        for (number, (partition, end)) in topic.partitions.iter().zip(&claim.ends).enumerate() {
+            let counts = partition.contents.as_ref().map(|contents| &contents.counts_before);
+            let count = counts.and_then(|it| it.get(&end.source)).copied().unwrap_or(0);
+            let base = end.target.saturating_sub_unsigned(count);
+            let old_base = std::mem::replace(&mut claim.bases[number], base);
+            let is_unfinished = claim.written[number] < end.target;
+            if base < old_base || (base > old_base && is_unfinished && topic.has_damage()) {
+                return Err("the backup now has other records for it");
+            }
+            if base > claim.written[number] {
+                return Err(EXPIRED);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the moment of an unfinished restore whose `--until` had this text.
+    pub(super) fn stored_until(
+        (to, entries): (Endpoint<'_>, &Entries),
+        text: &str,
+        is_selected: &dyn Fn(&str) -> bool,
+    ) -> Result<Option<i64>, ToolError> {
+        let cluster = to.wait(to.client.metadata(Topics::All))?;
+        let topics = cluster.topics.values();
+        let claims = topics.filter_map(|it| Claim::parse(entries.get(&claim_key(&it.name))?, it));
+        let mut claims = claims.filter(|claim| is_selected(claim.source.name.as_str()));
+        Ok(claims.find(|it| it.until_text.as_deref() == Some(text)).and_then(|it| it.until_ms))
+    }
+
+    /// Makes a relative `--until` mean a new moment again.
+    pub(super) fn finish_claims(
+        &self,
+        claims: Vec<Claim>,
+        progress: &mut Progress<'_>,
+    ) -> Result<(), ToolError> {
+        for (mut claim, name) in claims.into_iter().zip(&self.names) {
+            if claim.until_text.take().is_some() {
+                claim.store(name, progress)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails unless a claim is of a restore with the same flags.
+    fn check_flags(&self, index: usize, claim: Claim) -> Result<Claim, ToolError> {
         let moment = &self.moment;
         let name = &self.names[index];
-        if claim.source != moment.topics[index].key {
-            return Err(has_other_records(name.as_str()));
-        }
         if claim.until_ms == moment.until_ms && claim.includes_deleted == moment.includes_deleted {
             return Ok(claim);
         }
@@ -118,21 +248,30 @@ impl Restore<'_> {
         ends: Vec<i64>,
     ) -> Claim {
         let saved = &self.moment.topics[index];
-        let starts = saved.partitions.iter().map(|partition| partition.start).collect();
-        let Some(mut claim) = earlier else {
-            return Claim {
-                token: format!("{:016x}", fastrand::u64(..)),
-                topic_id: topic.id.map(|id| id.to_string()),
-                source: saved.key.clone(),
-                until_ms: self.moment.until_ms,
-                includes_deleted: self.moment.includes_deleted,
-                starts,
-                bases: ends,
-                configs: self.wanted_configs(saved),
-            };
+        let (token, mut bases, written) = match earlier {
+            Some(earlier) => (earlier.token, earlier.bases, earlier.written),
+            None => (format!("{:016x}", fastrand::u64(..)), ends, Vec::new()),
         };
-        claim.bases.resize(claim.bases.len().max(ends.len()), 0);
-        Claim { starts, configs: self.wanted_configs(saved), ..claim }
+        bases.resize(bases.len().max(saved.partitions.len()), 0);
+        let end = |(partition, base): (&MomentPartition, &i64)| PartitionEnd {
+            series: partition.series,
+            source: partition.end,
+            target: base.saturating_add_unsigned(partition.records_count()),
+        };
+        Claim {
+            token,
+            topic_id: topic.id.map(|id| id.to_string()),
+            source: saved.key.clone(),
+            until_ms: self.moment.until_ms,
+            until_text: self.params.until_text.map(str::to_owned),
+            includes_deleted: self.moment.includes_deleted,
+            starts: saved.partitions.iter().map(|partition| partition.start).collect(),
+            ends: saved.partitions.iter().zip(&bases).map(end).collect(),
+            bases,
+            has_damage: saved.has_damage(),
+            configs: self.wanted_configs(saved),
+            written,
+        }
     }
 
     /// Commits the claims, and returns each partition with its stored progress.
@@ -143,22 +282,13 @@ impl Restore<'_> {
     ) -> Result<Vec<PartitionTarget>, ToolError> {
         let mut targets = Vec::new();
         for (topic_index, (claim, name)) in claims.iter().zip(&self.names).enumerate() {
-            let text = serde_json::to_string(claim).expect("the fields are plain values");
-            progress.job.put(&claim_key(name), Some(&text))?;
+            claim.store(name, progress)?;
             let source = &self.moment.topics[topic_index];
-            for (number, base) in (0..).zip(&claim.bases).take(source.partitions.len()) {
+            for (number, base) in (0_u32..).zip(&claim.bases).take(source.partitions.len()) {
                 let tp = TopicPartition { topic: name.clone(), ..source.key.tp(number) };
-                let key = count_key(&tp);
-                let mut written_count = progress.entries.get(&key).and_then(|it| it.parse().ok());
-                if !progress
-                    .entries
-                    .get(&claim_key(name))
-                    .is_some_and(|it| it.contains(&claim.token))
-                {
-                    progress.job.put(&key, None)?;
-                    written_count = None;
-                }
-                let written_count = written_count.unwrap_or(0);
+                let written = claim.written.get(number as usize).unwrap_or(base);
+                let written_count = u64::try_from(written - base).unwrap_or(0);
+                progress.job.put(&count_key(&tp), Some(&written_count.to_string()))?;
                 targets.push(PartitionTarget {
                     topic_index,
                     index: number as usize,
@@ -174,7 +304,36 @@ impl Restore<'_> {
     }
 }
 
-/// The entry has the number of records that the partition is known to have.
+impl Claim {
+    /// Returns `None` for the claim of an earlier topic with the same name.
+    fn parse(text: &str, topic: &TopicInfo) -> Option<Claim> {
+        let claim: Claim = serde_json::from_str(text).ok()?;
+        let is_valid =
+            claim.ends.len() <= claim.starts.len() && claim.starts.len() <= claim.bases.len();
+        (is_valid && claim.topic_id == topic.id.map(|id| id.to_string())).then_some(claim)
+    }
+
+    fn store(&self, name: &TopicName, progress: &mut Progress<'_>) -> Result<(), ToolError> {
+        let text = serde_json::to_string(self).expect("the fields are plain values");
+        progress.job.put(&claim_key(name), Some(&text))
+    }
+
+    fn load_written(&mut self, name: &TopicName, source: &TopicKey, entries: &Entries) {
+        for (number, base) in (0..).zip(&self.bases).take(self.starts.len()) {
+            let tp = TopicPartition { topic: name.clone(), ..source.tp(number) };
+            let count = entries.get(&count_key(&tp)).and_then(|it| it.parse().ok());
+            self.written.push(base.saturating_add_unsigned(count.unwrap_or(0)));
+        }
+    }
+}
+
+fn cannot_continue(topic: &TopicName, reason: &str) -> ToolError {
+    let message = format!("cannot add to the earlier restore of topic '{topic}': {reason}");
+    ToolError::new(ToolErrorKind::TargetNotEmpty, message)
+        .hint("delete it in the target and run the same command again, or use --exclude")
+}
+
+/// The entry has the number of records from the claim's base on that the partition is known to have.
 pub(super) fn count_key(tp: &TopicPartition) -> String {
     format!("restore:records:{}:{}", tp.topic, tp.partition)
 }

@@ -76,7 +76,8 @@ impl Restore<'_> {
                 let count =
                     contents.and_then(|it| it.counts_before.get(source)).copied().unwrap_or(0);
                 let key = format!("restore:group:{}:{partition}:{group}", target.tp.topic);
-                let value = format!("{token} {count}");
+                let translated = target.base.saturating_add_unsigned(count);
+                let value = format!("{token} {translated}");
                 let stored = progress.entries.get(&key);
                 if stored == Some(&value) {
                     continue;
@@ -85,7 +86,7 @@ impl Restore<'_> {
                 let update = updates.entry(group).or_default();
                 let is_later = stored.is_some_and(|stored| stored.starts_with(token));
                 let offsets = if is_later { &mut update.later } else { &mut update.first };
-                let at = CommittedOffset::at(offset(target.base.saturating_add_unsigned(count)));
+                let at = CommittedOffset::at(offset(translated));
                 offsets.insert(
                     target.tp.clone(),
                     CommittedOffset { metadata: metadata.clone(), ..at },

@@ -13,14 +13,15 @@ mod subjects;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use regex::Regex;
 
+use super::directory::Directory;
 use super::moment::Moment;
 use super::schemas;
 use super::selected::MomentTopic;
-use super::verify::Depth;
 use crate::client::{ClientError, Topics};
 use crate::records::error::Context as _;
 use crate::registry::RegistryClient;
@@ -59,6 +60,8 @@ pub struct RestoreParams<'a> {
     pub allows_loss: bool,
     /// Replaces the default topic of the progress.
     pub progress_topic: Option<&'a TopicName>,
+    /// What the user has written for the moment. See [`Restore::resumed_until`].
+    pub until_text: Option<&'a str>,
 }
 
 /// The result of [`Restore::run`].
@@ -70,7 +73,8 @@ pub struct RestoreSummary {
     pub bytes: u64,
     /// The number of groups whose offsets it has set.
     pub groups: usize,
-    /// One error for each group whose offsets or configs it could not set.
+    /// One error for each topic that it has left out, and for each group whose offsets or configs it
+    /// could not set.
     pub errors: Vec<ToolError>,
 }
 
@@ -81,6 +85,8 @@ pub struct Restore<'a> {
     params: RestoreParams<'a>,
     /// The target of each topic of the moment.
     names: Vec<TopicName>,
+    /// One error for each topic whose earlier restore the moment cannot continue.
+    left_out: Vec<ToolError>,
     reporter: &'a dyn Reporter,
 }
 
@@ -121,12 +127,23 @@ impl<'a> Restore<'a> {
         if params.names_topics {
             subjects::select_own_subjects(&mut moment);
         }
-        moment.verify(Depth::Batches)?;
-        let mut restore = Restore { moment, to, params, names, reporter };
+        let mut restore = Restore { moment, to, params, names, left_out: Vec::new(), reporter };
         restore.find_claims(&restore.store().peek(to, reporter)?)?;
         restore.check_schema_ids()?;
-        restore.moment.report_deleted_records(reporter);
+        restore.moment.report_left_out(reporter);
         Ok(restore)
+    }
+
+    /// Returns the moment of a stopped restore of selected topics whose `--until` had this text. A
+    /// text such as `-2h` means another time by now.
+    pub fn resumed_until(
+        (path, text): (&Path, &str),
+        is_selected: &dyn Fn(&str) -> bool,
+        (to, prefix, progress_topic): (Endpoint<'_>, &str, Option<&TopicName>),
+        reporter: &dyn Reporter,
+    ) -> Result<Option<i64>, ToolError> {
+        let store = store_of(&Directory::open(path)?, prefix, progress_topic);
+        Restore::stored_until((to, &store.peek(to, reporter)?), text, is_selected)
     }
 
     /// Returns what is restored.
@@ -180,6 +197,10 @@ impl<'a> Restore<'a> {
         };
         summary.errors = self.restore_group_configs();
         self.restore_groups(&targets, &claims, &mut progress, &mut summary)?;
+        if summary.errors.is_empty() {
+            self.finish_claims(claims, &mut progress)?;
+        }
+        summary.errors.append(&mut self.left_out);
         progress.job.commit()?;
         progress.job.close()?;
         Ok(summary)
@@ -239,12 +260,13 @@ impl<'a> Restore<'a> {
         Ok(new_ids)
     }
 
-    /// Stored progress depends on the id.
     fn store(&self) -> ProgressStore {
-        let id = format!(
-            "{RESTORE_ID_PREFIX}{}-{}",
-            self.moment.directory.manifest.id, self.params.prefix
-        );
-        ProgressStore::new(id.trim_end_matches('-'), self.params.progress_topic)
+        store_of(&self.moment.directory, self.params.prefix, self.params.progress_topic)
     }
+}
+
+/// Stored progress depends on the id.
+fn store_of(directory: &Directory, prefix: &str, topic: Option<&TopicName>) -> ProgressStore {
+    let id = format!("{RESTORE_ID_PREFIX}{}-{prefix}", directory.manifest.id);
+    ProgressStore::new(id.trim_end_matches('-'), topic)
 }

@@ -13,11 +13,9 @@ use crate::records::record::{HeaderView, InputRecord, RecordView};
 use crate::registry::archive::NewIds;
 use crate::registry::serdes::{IdTranslator, RecordPart};
 use crate::tools::admin::retention::RETENTION_MS;
-use crate::tools::admin::topic_config::CLEANUP_POLICY;
-use crate::tools::backup::format::offset;
 use crate::tools::backup::schemas::registry_error;
-use crate::tools::backup::segment::SegmentReader;
-use crate::tools::backup::selected::{MomentFile, MomentPartition};
+use crate::tools::backup::segment::{DataFiles, SegmentReader};
+use crate::tools::backup::selected::{Filter, MomentPartition};
 use crate::tools::copy::routes::Routes;
 use crate::tools::copy::write::write_fetched;
 use crate::tools::copy::{Transform, Transformed};
@@ -39,13 +37,14 @@ type Acknowledgements = Mutex<BTreeMap<TopicPartition, Acknowledged>>;
 struct Cursor<'m> {
     topic_index: usize,
     partition: &'m MomentPartition,
-    file_index: usize,
+    files: &'m DataFiles,
+    piece_index: usize,
     reader: SegmentReader<'m>,
 }
 
 /// Leaves out the records after the moment, and translates schema ids.
 struct RecordEdit<'m, 't> {
-    file: &'m MomentFile,
+    filter: Filter<'m>,
     ids: &'m mut TopicIds<'t>,
 }
 
@@ -125,16 +124,14 @@ impl<'a> Restore<'a> {
             if writer.job.cancellation.as_ref().is_some_and(CancellationToken::is_cancelled) {
                 break;
             }
-            let Some(fetched) = cursor.next(self)? else { continue };
+            let Some(fetched) = cursor.next()? else { continue };
             // The commit fails if another run has taken over.
             if progress.job.is_commit_due() {
                 writer.commit(targets, progress)?;
             }
             let ids = ids.get_mut(&cursor.topic_index).expect("each cursor has them");
-            writer.write(
-                &fetched,
-                RecordEdit { file: &cursor.partition.files[cursor.file_index], ids },
-            )?;
+            let filter = cursor.partition.filter(cursor.files, cursor.piece_index);
+            writer.write(&fetched, RecordEdit { filter, ids })?;
             on_progress(earlier_count + writer.job.totals().records);
             cursors.push_back(cursor);
         }
@@ -166,10 +163,11 @@ impl<'a> Restore<'a> {
         }
         let translator =
             |part| (part, IdTranslator::new(part, topic.name().as_str(), new_ids, registry));
-        let compacts = topic.configs.get(CLEANUP_POLICY).is_some_and(|it| it.contains("compact"));
         TopicIds {
             translators: [RecordPart::Key, RecordPart::Value].map(translator).into(),
-            needs_keys: compacts && topic.partitions.len() > 1 && !self.params.allows_loss,
+            needs_keys: topic.is_compacted()
+                && topic.partitions.len() > 1
+                && !self.params.allows_loss,
         }
     }
 
@@ -179,25 +177,26 @@ impl<'a> Restore<'a> {
 
     /// Returns `None` if the target has all records.
     fn cursor(&self, target: &PartitionTarget) -> Result<Option<Cursor<'_>>, ToolError> {
-        let root = &self.moment.directory.path;
+        let files = &self.moment.files;
         let partition = self.partition(target);
         let mut next: Option<(usize, Offset)> = None;
-        partition.for_each_from(root, target.written_count, &mut |file_index, record| {
-            next = Some((file_index, record.offset));
+        partition.for_each_from(files, target.written_count, &mut |piece_index, record| {
+            next = Some((piece_index, record.offset));
             ControlFlow::Break(())
         })?;
-        Ok(next.map(|(file_index, from)| Cursor {
+        Ok(next.map(|(piece_index, from)| Cursor {
             topic_index: target.topic_index,
             partition,
-            file_index,
-            reader: SegmentReader::new(root, &partition.files[file_index].saved, from),
+            files,
+            piece_index,
+            reader: partition.read(files, piece_index, from),
         }))
     }
 }
 
 impl Writer<'_> {
     fn write(&mut self, fetched: &Fetched, mut edit: RecordEdit<'_, '_>) -> Result<(), ToolError> {
-        let has_work = edit.file.until_ms.is_some() || !edit.ids.translators.is_empty();
+        let has_work = !edit.filter.has_all() || !edit.ids.translators.is_empty();
         let transform = has_work.then_some(&mut edit as &mut dyn Transform);
         let route = self.routes.writable(&fetched.tp().topic).expect("the route is open");
         write_fetched(fetched, route, &mut self.job, transform)?;
@@ -241,23 +240,27 @@ impl Writer<'_> {
     }
 }
 
-impl<'m> Cursor<'m> {
-    fn next(&mut self, restore: &Restore<'_>) -> Result<Option<Fetched>, ToolError> {
+impl Cursor<'_> {
+    fn next(&mut self) -> Result<Option<Fetched>, ToolError> {
         loop {
             if let Some(fetched) = self.reader.next()? {
                 return Ok(Some(fetched));
             }
-            let Some(file) = self.partition.files.get(self.file_index + 1) else { return Ok(None) };
-            self.file_index += 1;
-            let root = &restore.moment.directory.path;
-            self.reader = SegmentReader::new(root, &file.saved, offset(self.partition.start));
+            // The file of a piece without selected records may be gone.
+            let mut later = self.piece_index + 1..self.partition.pieces.len();
+            let Some(index) = later.find(|index| self.partition.count_in(*index) > 0) else {
+                return Ok(None);
+            };
+            self.piece_index = index;
+            self.reader = self.partition.read(self.files, index, Offset::ZERO);
         }
     }
 }
 
 impl Transform for RecordEdit<'_, '_> {
     fn apply<'r>(&mut self, record: &RecordView<'r>) -> Result<Transformed<'r>, ToolError> {
-        if !self.file.has_timestamp(record.timestamp) {
+        let producer_id = record.batch.transactional.then_some(record.batch.producer_id);
+        if !self.filter.has(record.offset, record.timestamp, producer_id) {
             return Ok(Transformed::Replaced(Vec::new()));
         }
         if self.ids.translators.is_empty() {

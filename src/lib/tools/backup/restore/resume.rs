@@ -88,8 +88,8 @@ impl Restore<'_> {
         count: u64,
     ) -> Result<bool, ToolError> {
         let mut expected = Vec::new();
-        let root = &self.moment.directory.path;
-        self.partition(target).for_each_from(root, target.written_count, &mut |_, record| {
+        let files = &self.moment.files;
+        self.partition(target).for_each_from(files, target.written_count, &mut |_, record| {
             expected.push(hash_of(record));
             if target.written_count + expected.len() as u64 == count {
                 ControlFlow::Break(())

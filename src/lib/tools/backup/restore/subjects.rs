@@ -59,8 +59,10 @@ impl Restore<'_> {
 
     fn starts_with_ids(&self, topic: &MomentTopic) -> Result<bool, ToolError> {
         let mut sample = IdSample::default();
-        if let Some(partition) = topic.partitions.iter().find(|it| it.records_count() > 0) {
-            let files = &self.moment.directory.path;
+        // An earlier run has checked the records that it has written.
+        let mut unwritten = topic.partitions.iter().filter(|it| it.written_end == 0);
+        if let Some(partition) = unwritten.find(|it| it.records_count() > 0) {
+            let files = &self.moment.files;
             partition.for_each_from(files, 0, &mut |_, record| sample.add(record))?;
         }
         Ok(sample.has_ids())

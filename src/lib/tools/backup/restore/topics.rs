@@ -59,7 +59,7 @@ impl Restore<'_> {
                     self.adopt(creator, &self.spec(saved, name), (&topic, &claim.configs), count)
                         .await?;
                 }
-                (topic, Some(claim))
+                (topic, Some(*claim))
             }
             Existing::Empty(topic) => {
                 self.adopt(creator, &self.spec(saved, name), (&topic, &Configs::new()), count)

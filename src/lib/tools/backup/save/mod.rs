@@ -14,11 +14,12 @@ use std::time::{Duration, Instant};
 
 use regex::Regex;
 
-use super::directory::{DirectoryWriter, check_size};
-use super::format::{Manifest, Run, SavedPartition, State, TopicKey};
+use super::directory::DirectoryWriter;
+use super::expiry::expire;
+use super::format::{Manifest, Run, SavedPartition, SavedPieces, State, TopicKey};
 use super::groups::FetchedGroups;
 use super::schemas;
-use super::segment::SegmentWriter;
+use super::segment::{SegmentWriter, SeriesKey};
 use crate::client::{ClientError, Cluster, ErrorCode, TopicInfo};
 use crate::records::time::now_ms;
 use crate::registry::RegistryClient;
@@ -26,6 +27,8 @@ use crate::tools::{CancellationToken, Endpoint, Reporter, ToolError, ToolErrorKi
 use crate::types::{Offset, TopicName, TopicPartition};
 use schema_ids::SchemaOutcome;
 
+/// Old runs expire in this many steps during the time for which they are kept.
+const EXPIRY_STEPS: i64 = 30;
 const GAP_HINT: &str = "the backup is otherwise complete; run it more often, or use --follow";
 
 /// What a backup saves.
@@ -74,6 +77,10 @@ pub struct Backup<'a> {
     committed: Option<State>,
     /// The losses of the incomplete runs at the end.
     unreported: Vec<String>,
+    /// The end of the last piece of each series whose file is missing or cut, and that problem.
+    missing: BTreeMap<SeriesKey, (i64, String)>,
+    /// When [`Self::expire`] next has work.
+    expiry_due_ms: i64,
     /// The offset at which an open transaction has held back each partition, and since when.
     held_since: BTreeMap<TopicPartition, (Offset, Instant)>,
     reporter: &'a dyn Reporter,
@@ -85,7 +92,6 @@ struct Saver<'b, 'a> {
     committed: State,
     state: State,
     cluster_id: Option<String>,
-    started: Instant,
     time_ms: i64,
     /// The generation of each selected topic.
     keys: BTreeMap<TopicName, TopicKey>,
@@ -93,13 +99,15 @@ struct Saver<'b, 'a> {
     ends: BTreeMap<TopicPartition, Offset>,
     /// The partitions in which an open transaction hides records from this run.
     held_back: BTreeSet<TopicPartition>,
-    /// The other partitions, once they are saved up to their ends.
-    caught_up: Vec<TopicPartition>,
     /// The partitions for which no earlier run has set a start. Nothing before it is a gap.
     loose_starts: BTreeSet<TopicPartition>,
-    /// The files since the last commit, by partition. Tombstones follow in `tombstones`.
-    files: BTreeMap<TopicPartition, SegmentWriter>,
-    tombstones: Vec<SegmentWriter>,
+    /// The partitions that this run reads from their start, and how many records it has found.
+    fresh: BTreeMap<TopicPartition, u64>,
+    /// The timestamp of the last batch that it has saved of each partition.
+    last_times_ms: BTreeMap<TopicPartition, i64>,
+    /// The pieces and gaps since the last commit.
+    segments: SegmentWriter,
+    gaps: BTreeMap<TopicKey, i64>,
     /// The losses since the last commit.
     losses: Vec<String>,
     schemas: SchemaOutcome,
@@ -124,6 +132,8 @@ impl<'a> Backup<'a> {
             writer,
             committed: None,
             unreported: Vec::new(),
+            missing: BTreeMap::new(),
+            expiry_due_ms: 0,
             held_since: BTreeMap::new(),
             reporter,
         })
@@ -148,20 +158,21 @@ impl<'a> Backup<'a> {
     ) -> Result<RunSummary, ToolError> {
         self.check_cluster(cluster)?;
         let committed = self.take_committed()?;
+        let segments = SegmentWriter::new(self.writer.partial_dir());
         let mut saver = Saver {
             backup: self,
             state: committed.clone(),
             committed,
             cluster_id: cluster.id.clone(),
-            started: Instant::now(),
             time_ms: 0,
             keys: BTreeMap::new(),
             ends: BTreeMap::new(),
             held_back: BTreeSet::new(),
-            caught_up: Vec::new(),
             loose_starts: BTreeSet::new(),
-            files: BTreeMap::new(),
-            tombstones: Vec::new(),
+            fresh: BTreeMap::new(),
+            last_times_ms: BTreeMap::new(),
+            segments,
+            gaps: BTreeMap::new(),
             losses: Vec::new(),
             schemas: SchemaOutcome::LeftOut,
             sampled: BTreeSet::new(),
@@ -177,6 +188,23 @@ impl<'a> Backup<'a> {
             summary.losses = std::mem::take(&mut self.unreported).into_iter().map(loss).collect();
         }
         Ok(summary)
+    }
+
+    /// Deletes what no moment of the last `keep` needs. Call it after a complete run.
+    pub fn expire(&mut self, keep: Duration) -> Result<(), ToolError> {
+        let keep_ms = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
+        let step_ms = keep_ms / EXPIRY_STEPS;
+        let time_ms = self.writer.directory.manifest.time_ms;
+        if time_ms < self.expiry_due_ms {
+            return Ok(());
+        }
+        self.expiry_due_ms = time_ms.saturating_add(step_ms);
+        // A base changes the state, and a failure leaves files to discard.
+        let committed = self.committed.take();
+        if !expire(&self.writer, time_ms.saturating_sub(keep_ms), step_ms)? {
+            self.committed = committed;
+        }
+        Ok(())
     }
 
     fn check_cluster(&self, cluster: &Cluster) -> Result<(), ToolError> {
@@ -201,7 +229,7 @@ impl<'a> Backup<'a> {
         }
         self.writer.discard_uncommitted()?;
         let mut state = State::default();
-        let mut lost_file = Ok(());
+        self.missing.clear();
         let directory = &self.writer.directory;
         self.unreported.clear();
         directory.for_each_run(&mut |run| {
@@ -210,13 +238,22 @@ impl<'a> Backup<'a> {
             if run.is_complete {
                 self.unreported.clear();
             }
-            if lost_file.is_ok() {
-                lost_file = run.files.iter().try_for_each(|file| {
-                    check_size(&directory.path.join(file.path()), file.bytes_len)
-                });
+            let checks = Vec::from_iter(run.data.iter().map(|file| directory.check_size(file)));
+            for (topic, partitions) in &run.pieces {
+                for SavedPieces { partition, series, pieces, .. } in partitions {
+                    for piece in pieces {
+                        let Err(error) = &checks[piece.file as usize] else { continue };
+                        let key = SeriesKey {
+                            topic: topic.clone(),
+                            partition: *partition,
+                            series: *series,
+                        };
+                        self.missing.insert(key, (piece.end, error.message.clone()));
+                    }
+                }
             }
         })?;
-        lost_file.map(|()| state)
+        Ok(state)
     }
 }
 
@@ -241,7 +278,7 @@ impl Saver<'_, '_> {
         self.update_schemas();
         self.publish_positions();
 
-        let saved = self.save_records(cluster, on_progress).and_then(|()| self.save_tombstones());
+        let saved = self.save_records(cluster, on_progress);
         self.summary.is_complete = match saved {
             Ok(()) => true,
             Err(error) if matches!(error.kind, ToolErrorKind::Cancelled) => false,
@@ -302,22 +339,22 @@ impl Saver<'_, '_> {
     /// Commits the files and changes since the last commit.
     fn commit(&mut self, is_complete: bool) -> Result<(), ToolError> {
         let mut manifest = self.manifest().clone();
-        let writers =
-            std::mem::take(&mut self.files).into_values().chain(self.tombstones.drain(..));
-        let (files, partial) = writers.map(SegmentWriter::finish).unzip();
-        let run = Run {
-            previous_checksum: String::new(),
+        let mut run = Run {
             since_ms: manifest.time_ms,
             time_ms: self.time_ms,
             is_complete,
             changes: self.state.changes_since(&self.committed),
-            files,
+            gaps: std::mem::take(&mut self.gaps),
             losses: std::mem::take(&mut self.losses),
+            ..Run::default()
         };
+        self.segments.finish(&mut run);
         self.backup.unreported.extend(run.losses.iter().cloned());
         let losses_count = run.losses.len() as u64;
-        let is_empty =
-            run.changes == State::default() && run.files.is_empty() && run.losses.is_empty();
+        let is_empty = run.changes == State::default()
+            && run.data.is_empty()
+            && run.gaps.is_empty()
+            && run.losses.is_empty();
         let has_file = !is_empty || (is_complete && manifest.has_incomplete_run);
         if has_file {
             manifest.has_incomplete_run = !is_complete;
@@ -326,7 +363,7 @@ impl Saver<'_, '_> {
             manifest.time_ms = self.time_ms;
         }
         manifest.cluster_id = manifest.cluster_id.or(self.cluster_id.clone());
-        self.backup.writer.commit(manifest, has_file.then_some((run, partial)))?;
+        self.backup.writer.commit(manifest, has_file.then_some(run))?;
         self.committed.clone_from(&self.state);
         if let Some(status) = self.backup.reporter.status() {
             // An alert on the age of the last commit must fire while something is not saved.

@@ -1,21 +1,27 @@
-//! Saves the new batches of each partition, and replaces the tombstones that it has missed.
+//! Saves the new batches of each partition.
+//!
+//! Compaction keeps a tombstone for `delete.retention.ms`. A partition with removed offsets that was
+//! last read longer ago than that may have lost one, and with it the deletion of a saved key. Then it
+//! is saved afresh, as a new series.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use super::{Backup, Saver};
+use super::Saver;
 use crate::client::{Cluster, Consumer, Fetched, Position};
 use crate::protocol::records::BatchView;
-use crate::records::text::count_of;
+use crate::records::time::now_ms;
 use crate::tools::admin::topic_config::CLEANUP_POLICY;
-use crate::tools::backup::deletions::KeyComparison;
-use crate::tools::backup::format::{FileKind, SavedFile, offset};
-use crate::tools::backup::segment::SegmentWriter;
+use crate::tools::backup::format::{State, offset};
+use crate::tools::backup::segment::SeriesKey;
 use crate::tools::read::source::{POLL_TIMEOUT, Source, SourceEvent};
 use crate::tools::{CancellationToken, ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition};
 
+const DELETE_RETENTION: &str = "delete.retention.ms";
+/// How often one run saves a partition afresh.
+const RESTARTS_MAX: u32 = 4;
 /// A long run commits at this interval, so that the next one need not repeat it after a kill.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -26,9 +32,59 @@ impl Saver<'_, '_> {
         cluster: &Cluster,
         on_progress: &mut dyn FnMut(u64),
     ) -> Result<(), ToolError> {
+        let mut tps = Vec::from_iter(self.ends.keys().cloned());
+        for tp in &tps {
+            if self.partition(tp).end == 0 {
+                self.fresh.insert(tp.clone(), 0);
+            }
+        }
+        let mut counts = BTreeMap::new();
+        let mut caught_up = Vec::new();
+        for restarts_count in 0.. {
+            let read = self.read(&tps, cluster, on_progress)?;
+            tps.clear();
+            for tp in read {
+                // Compaction only removes records, so two reads with as many have found the same.
+                if let Some(count) = self.fresh.get(&tp).copied()
+                    && counts.insert(tp.clone(), count) == Some(count)
+                {
+                    self.partition(&tp).may_lack_tombstones = false;
+                }
+                if self.needs_restart(&tp, restarts_count) {
+                    self.restart(&tp);
+                    tps.push(tp);
+                } else {
+                    caught_up.push(tp);
+                }
+            }
+            if tps.is_empty() {
+                break;
+            }
+        }
+
+        for tp in caught_up {
+            let is_held_back = self.held_back.contains(&tp);
+            let saved = self.partition(&tp);
+            saved.unread_since_ms = None;
+            saved.is_partial = false;
+            if !is_held_back {
+                saved.behind_since_ms = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the partitions that it has read up to their ends.
+    fn read(
+        &mut self,
+        tps: &[TopicPartition],
+        cluster: &Cluster,
+        on_progress: &mut dyn FnMut(u64),
+    ) -> Result<Vec<TopicPartition>, ToolError> {
         let from = self.backup.from;
         let mut partitions = Vec::new();
-        for (tp, end) in self.ends.clone() {
+        for tp in tps.iter().cloned() {
+            let Some(end) = self.ends.get(&tp).copied() else { continue };
             let saved = self.partition(&tp).clone();
             self.skip(&tp, offset(saved.end)..offset(saved.log_start));
             let start = offset(self.partition(&tp).end);
@@ -63,17 +119,58 @@ impl Saver<'_, '_> {
             }
         }
 
-        for (tp, end) in self.ends.clone() {
-            if self.partition(&tp).end < end.get() {
+        let mut read = Vec::new();
+        for tp in tps {
+            let Some(end) = self.ends.get(tp).copied() else { continue };
+            if self.partition(tp).end < end.get() {
                 let message = format!("cannot save {tp} up to offset {end}: its log has changed");
                 let error = ToolError::new(ToolErrorKind::SourceTruncated, message);
                 self.summary.errors.push(error.hint("run the same command again"));
-                self.held_back.remove(&tp);
-            } else if !self.held_back.contains(&tp) {
-                self.caught_up.push(tp);
+            } else {
+                read.push(tp.clone());
             }
         }
-        Ok(())
+        Ok(read)
+    }
+
+    /// Returns whether a partition is to be saved afresh, and says why.
+    fn needs_restart(&mut self, tp: &TopicPartition, restarts_count: u32) -> bool {
+        let key = self.series_key(tp);
+        let log_start = self.partition(tp).log_start;
+        if let Some((_, problem)) = self.backup.missing.get(&key).filter(|it| it.0 > log_start) {
+            let message = format!("{problem}; {tp} is saved afresh");
+            let error = ToolError::new(ToolErrorKind::DamagedBackup, message);
+            self.summary.errors.push(error.hint("only the moments before this run need that file"));
+            return true;
+        }
+        if !self.partition(tp).may_lack_tombstones {
+            return false;
+        }
+        if restarts_count == RESTARTS_MAX {
+            let message =
+                format!("{tp} may keep deleted keys: compaction removes tombstones during a read");
+            let error = ToolError::new(ToolErrorKind::SourceGap, message);
+            self.summary.errors.push(error.hint(format!("raise its {DELETE_RETENTION}")));
+            return false;
+        }
+        if restarts_count == 0 && !self.fresh.contains_key(tp) {
+            self.backup.reporter.info(&format!(
+                "saving {tp} afresh: it was compacted, and last read more than {DELETE_RETENTION} ago"
+            ));
+        }
+        true
+    }
+
+    /// Starts a new series. The earlier moments keep the old one.
+    fn restart(&mut self, tp: &TopicPartition) {
+        self.fresh.insert(tp.clone(), 0);
+        let saved = self.partition(tp);
+        saved.series = now_ms().max(saved.series + 1);
+        saved.end = saved.log_start;
+        saved.epoch = None;
+        saved.open.clear();
+        saved.may_lack_tombstones = false;
+        saved.is_partial = true;
     }
 
     fn on_records(
@@ -97,42 +194,52 @@ impl Saver<'_, '_> {
         }
 
         self.sample_schema_ids(fetched, end)?;
+        let fetched = fetched.with_markers();
         let mut batches = Vec::new();
+        let open = &mut self.partition(tp).open;
         for batch in fetched.stored_batches() {
             let batch = batch?;
             if batch.offsets().start >= end {
                 break;
             }
-            // A batch is never split between two files.
+            // A batch is never split between two pieces.
             end = end.max(batch.offsets().end);
-            batches.extend(Some(batch.view()).filter(|batch| batch.header().records_count > 0));
+            let header = *batch.view().header();
+            if header.attributes.is_control() {
+                // Only a transaction with saved records needs its marker.
+                if open.remove(&header.producer_id).is_some() {
+                    batches.push(batch.view());
+                }
+            } else if header.records_count > 0 {
+                if header.attributes.is_transactional() {
+                    open.entry(header.producer_id).or_insert(header.base_offset);
+                }
+                batches.push(batch.view());
+            }
         }
-        self.append(tp, &batches, end)?;
-        let has_holes = self.may_be_compacted(tp) && fetched.has_removed_before(end);
+        if let Some(intact_end) = fetched.intact_end(end) {
+            let intact_count = batches.partition_point(|it| it.header().base_offset < intact_end);
+            self.note_time(tp, &batches[..intact_count]);
+            self.on_removed(tp);
+        }
+        self.note_time(tp, &batches);
+        self.append(tp, &batches)?;
         let saved = self.partition(tp);
         saved.end = end.get();
         saved.epoch = source.epoch_before(tp, end).map(|epoch| epoch.get());
-        saved.may_lack_tombstones |= has_holes;
         Ok(())
     }
 
-    fn append(
-        &mut self,
-        tp: &TopicPartition,
-        batches: &[BatchView<'_>],
-        end: Offset,
-    ) -> Result<(), ToolError> {
-        let Some(first) = batches.first() else { return Ok(()) };
-        if !self.files.contains_key(tp) {
-            let writer = self.new_file(tp, FileKind::Records, first.header().base_offset)?;
-            self.files.insert(tp.clone(), writer);
+    fn append(&mut self, tp: &TopicPartition, batches: &[BatchView<'_>]) -> Result<(), ToolError> {
+        let key = self.series_key(tp);
+        let saved = self.partition(tp);
+        let since_ms = saved.behind_since_ms;
+        let start = saved.end;
+        let records_count = self.segments.append((&key, since_ms), start, batches)?;
+        let bytes_len: u64 = batches.iter().map(|batch| batch.bytes().len() as u64).sum();
+        if let Some(count) = self.fresh.get_mut(tp) {
+            *count += records_count;
         }
-        let writer = self.files.get_mut(tp).expect("it was inserted");
-        let SavedFile { records_count, bytes_len, .. } = writer.saved;
-        writer.append(batches)?;
-        writer.saved.end = end.get();
-        let records_count = writer.saved.records_count - records_count;
-        let bytes_len = writer.saved.bytes_len - bytes_len;
         self.summary.records += records_count;
         self.summary.bytes += bytes_len;
         if let Some(status) = self.backup.reporter.status() {
@@ -146,27 +253,41 @@ impl Saver<'_, '_> {
         Ok(())
     }
 
-    fn new_file(
-        &mut self,
-        tp: &TopicPartition,
-        kind: FileKind,
-        base: i64,
-    ) -> Result<SegmentWriter, ToolError> {
-        let partition = self.partition(tp).clone();
-        let saved = SavedFile {
-            topic: self.keys[&tp.topic].clone(),
-            partition: tp.partition.get().unsigned_abs(),
-            kind,
-            base,
-            start: if kind == FileKind::Records { partition.end } else { 0 },
-            end: partition.end,
-            since_ms: partition.behind_since_ms.unwrap_or_default(),
-            records_count: 0,
-            bytes_len: 0,
-            checksum: String::new(),
+    fn note_time(&mut self, tp: &TopicPartition, batches: &[BatchView<'_>]) {
+        if let Some(last) = batches.last() {
+            self.last_times_ms.insert(tp.clone(), last.header().max_timestamp);
+        }
+    }
+
+    /// Notes what follows from offsets that the cluster has removed before they were saved.
+    fn on_removed(&mut self, tp: &TopicPartition) {
+        let is_fresh = self.fresh.contains_key(tp);
+        let run_ms = self.time_ms;
+        let saved = self.partition(tp);
+        let unread_since_ms = saved.unread_since_ms.unwrap_or(0);
+        let read_ms = saved.series.max(if is_fresh { run_ms } else { unread_since_ms });
+        let is_repeated = is_fresh && saved.is_partial;
+
+        // The removed records were written after the batch before them.
+        let previous_ms = self.last_times_ms.get(tp).filter(|ms| **ms <= run_ms);
+        let exact_ms = previous_ms.map_or(0, |ms| ms.saturating_sub(1)).max(unread_since_ms);
+        if !is_repeated && !is_repartition(tp) {
+            let known_ms = self.gaps.entry(self.keys[&tp.topic].clone()).or_insert(exact_ms);
+            *known_ms = exact_ms.min(*known_ms);
+        }
+
+        // The configs may have changed at any time since the last run.
+        let key = &self.keys[&tp.topic];
+        let may_have_lost = |state: &State| {
+            let Some(configs) = state.configs.get(key) else { return false };
+            let kept_ms: Option<i64> = configs.get(DELETE_RETENTION).and_then(|it| it.parse().ok());
+            configs.get(CLEANUP_POLICY).is_none_or(|policy| policy.contains("compact"))
+                && kept_ms.is_none_or(|kept_ms| now_ms() - read_ms >= kept_ms)
         };
-        let number = self.files.len() + self.tombstones.len();
-        Ok(SegmentWriter::new(saved, self.backup.writer.partial_path(number.to_string())?))
+        let is_unknown = !self.state.configs.contains_key(key);
+        if is_unknown || may_have_lost(&self.state) || may_have_lost(&self.committed) {
+            self.partition(tp).may_lack_tombstones = true;
+        }
     }
 
     /// Moves past offsets that the cluster has deleted.
@@ -174,15 +295,17 @@ impl Saver<'_, '_> {
         if start >= end {
             return;
         }
-        let is_first = self.loose_starts.contains(tp) && !self.files.contains_key(tp);
-        // Compaction alone loses no value, and Kafka Streams trims what it has processed.
-        let is_harmless = self.config(tp, CLEANUP_POLICY) == Some("compact")
-            || tp.topic.as_str().ends_with("-repartition");
-        let has_holes = !is_first && self.may_be_compacted(tp);
+        let is_first = self.loose_starts.contains(tp) && !self.last_times_ms.contains_key(tp);
+        // Compaction alone loses no value.
+        let is_harmless = self.config(tp, CLEANUP_POLICY) == Some("compact") || is_repartition(tp);
+        self.on_removed(tp);
+        let is_unsaved = self.fresh.get(tp) == Some(&0);
         let saved = self.partition(tp);
         saved.end = end.get();
         saved.epoch = None;
-        saved.may_lack_tombstones |= has_holes;
+        saved.open.clear();
+        // No saved key can outlive its deletion.
+        saved.may_lack_tombstones &= !is_unsaved;
         if !is_first && !is_harmless {
             let last = end.get() - 1;
             let loss =
@@ -191,81 +314,20 @@ impl Saver<'_, '_> {
         }
     }
 
-    /// Compares the keys of the partitions that may lack tombstones, and ends the run's work.
-    pub(super) fn save_tombstones(&mut self) -> Result<(), ToolError> {
-        let mut suspects = BTreeMap::new();
-        for tp in self.caught_up.iter().chain(&self.held_back).cloned().collect::<Vec<_>>() {
-            // A tombstone stays for this long after compaction has removed the value before it.
-            let kept_ms = self.config(&tp, "delete.retention.ms").and_then(|ms| ms.parse().ok());
-            let is_quick = self.started.elapsed().as_millis() < kept_ms.unwrap_or(0);
-            if is_quick && self.loose_starts.contains(&tp) {
-                self.partition(&tp).may_lack_tombstones = false;
-            }
-            if self.partition(&tp).may_lack_tombstones {
-                suspects.insert(tp, Vec::new());
-            }
+    fn series_key(&mut self, tp: &TopicPartition) -> SeriesKey {
+        SeriesKey {
+            topic: self.keys[&tp.topic].clone(),
+            partition: tp.partition.get().unsigned_abs(),
+            series: self.partition(tp).series,
         }
-        if !suspects.is_empty() {
-            self.commit(false)?;
-            self.backup.writer.directory.for_each_run(&mut |run| {
-                for file in run
-                    .files
-                    .into_iter()
-                    .filter(|it| self.keys.get(&it.topic.name) == Some(&it.topic))
-                {
-                    if let Some(files) = suspects.get_mut(&file.topic.tp(file.partition)) {
-                        files.push(file);
-                    }
-                }
-            })?;
-        }
-        for (tp, files) in suspects {
-            self.compare_keys(&tp, &files)?;
-        }
-        for tp in std::mem::take(&mut self.caught_up) {
-            self.partition(&tp).behind_since_ms = None;
-        }
-        Ok(())
-    }
-
-    fn compare_keys(&mut self, tp: &TopicPartition, files: &[SavedFile]) -> Result<(), ToolError> {
-        let root = self.backup.writer.directory.path.clone();
-        let Backup { from, reporter, .. } = *self.backup;
-        let cancellation = self.cancellation;
-        let comparison = KeyComparison { from, tp, root: &root, files, cancellation, reporter };
-        for pass in 0..comparison.passes_count() {
-            let (keys, log_start) = comparison.find(pass)?;
-            if keys.is_empty() {
-                continue;
-            }
-            // The number makes the name unique, also after an interrupted comparison.
-            let number = i64::try_from(files.len() + self.tombstones.len()).unwrap_or(i64::MAX);
-            let mut writer = self.new_file(tp, FileKind::Tombstones, number)?;
-            let written = comparison.for_each_tombstone(&keys, &mut |batch| {
-                writer.append(&[BatchView::first(batch).expect("the batch is complete")])
-            });
-            if writer.saved.records_count > 0 {
-                self.tombstones.push(writer);
-            }
-            written?;
-            let count = keys.count_from(log_start);
-            if count > 0 {
-                self.losses.push(format!(
-                    "{tp}: compaction removed the tombstones of {} before they were saved; the \
-                     backup has new tombstones for them",
-                    count_of(count, "key")
-                ));
-            }
-        }
-        self.partition(tp).may_lack_tombstones = false;
-        Ok(())
-    }
-
-    fn may_be_compacted(&self, tp: &TopicPartition) -> bool {
-        self.config(tp, CLEANUP_POLICY).is_none_or(|policy| policy.contains("compact"))
     }
 
     fn config(&self, tp: &TopicPartition, name: &str) -> Option<&str> {
         self.state.configs.get(&self.keys[&tp.topic])?.get(name)
     }
+}
+
+/// Kafka Streams trims what it has processed of such a topic.
+fn is_repartition(tp: &TopicPartition) -> bool {
+    tp.topic.as_str().ends_with("-repartition")
 }

@@ -65,6 +65,7 @@ impl Saver<'_, '_> {
         let since_ms = self.manifest().time_ms;
         for partition in self.state.topics.values_mut().flat_map(|topic| &mut topic.partitions) {
             partition.behind_since_ms.get_or_insert(since_ms);
+            partition.unread_since_ms.get_or_insert(since_ms);
         }
         self.mark_deleted(cluster)?;
         let truncated = self.find_truncated(topics, logs)?;
@@ -219,7 +220,9 @@ impl Saver<'_, '_> {
         saved.is_deleted = false;
         let earlier = saved.partitions.iter().filter_map(|it| it.behind_since_ms).min();
         let behind_since_ms = earlier.or(Some(if is_watched { since_ms } else { 0 }));
-        let new = SavedPartition { behind_since_ms, ..SavedPartition::default() };
+        let unread_since_ms = saved.partitions.iter().filter_map(|it| it.unread_since_ms).min();
+        let unread_since_ms = unread_since_ms.or(behind_since_ms);
+        let new = SavedPartition { behind_since_ms, unread_since_ms, ..SavedPartition::default() };
         saved.partitions.resize(topic.partitions.len(), new);
         for (tp, saved) in partitions_of(topic).into_iter().zip(&mut saved.partitions) {
             if let Some((start, _)) = logs.of(&tp) {
