@@ -31,10 +31,10 @@ struct KindArgs {
 
 #[derive(clap::Args)]
 struct ApplyArgs {
-    /// YAML or JSON file, directory, or - for stdin (repeatable)
+    /// YAML or JSON file, directory, or - (repeatable)
     ///
-    /// A later file or document overrides an earlier one, key by key. The files of a directory and
-    /// its subdirectories are read in the order of their paths.
+    /// Use - for stdin. A later file or document overrides an earlier one, key by key. The files of
+    /// a directory and its subdirectories are read in the order of their paths.
     #[arg(short, long, required = true)]
     file: Vec<PathBuf>,
     /// Delete what is not in the files
