@@ -585,7 +585,7 @@ fn subnets_are_enforced() {
     secured.ok("admin", &words("apply -f - -y"), file);
     assert!(admin("export").contains("from: 127.0.0.0/30"));
     let secured = secured.restart();
-    secured.check_rejected("bob", &read, 1, "authoriz");
+    secured.check_rejected("bob", &read, 1, "TOPIC_AUTHORIZATION_FAILED");
     let invalid = words("acl add read --user bob --topic t --from 127.0.0.0/33");
     secured.check_rejected("admin", &invalid, 2, "invalid host");
 }
