@@ -47,7 +47,7 @@ struct AddArgs {
     operation: Vec<AclOperation>,
     #[command(flatten)]
     filter: FilterArgs,
-    /// Client IP address, or a subnet such as 10.0.0.0/8 [default: any]
+    /// Client IP address or CIDR subnet [default: any]
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
     /// Deny the operations instead of allowing them
@@ -65,7 +65,7 @@ struct RemoveArgs {
     operation: Vec<AclOperation>,
     #[command(flatten)]
     filter: FilterArgs,
-    /// Client IP address, or a subnet such as 10.0.0.0/8 [default: any]
+    /// Client IP address or CIDR subnet [default: any]
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
     /// Remove only allow ACLs
