@@ -75,7 +75,8 @@ fn records_before_the_end_of_truncated_compressed_json_are_stored() {
 
 #[test]
 fn mapped_and_encoded_records_keep_their_order_and_line_numbers() {
-    const BAD: usize = 29_000;
+    const LINES: usize = 3000;
+    const BAD: usize = 2900;
     let (node, url) = node_with_registry();
     let directory = tempfile::tempdir().unwrap();
     let file = |name: &str, text: &str| {
@@ -85,19 +86,20 @@ fn mapped_and_encoded_records_keep_their_order_and_line_numbers() {
     };
     let fields = r#"[{"name":"n","type":"double"},{"name":"note","type":"string"}]"#;
     let schema = file("row.avsc", &format!(r#"{{"type":"record","name":"R","fields":{fields}}}"#));
-    let note = "a note that makes the input larger than one buffer";
+    // The first buffer of 1 MiB is read on one thread.
+    let note = "x".repeat(450);
     let cell =
         |number: usize| if number == BAD { "true".to_owned() } else { format!("{number}.5") };
     let json = |number: usize| format!(r#"{{"n":{},"note":"{note}"}}"#, cell(number));
     let row = |number: usize| format!("{},{note}", cell(number));
-    let lines = file("lines", &joined(0..COUNT, json));
-    let csv = file("csv", &format!("n,note\n{}", joined(0..COUNT, row)));
-    let good = || (0..COUNT).filter(|number| *number != BAD);
+    let lines = file("lines", &joined(0..LINES, json));
+    let csv = file("csv", &format!("n,note\n{}", joined(0..LINES, row)));
+    let good = || (0..LINES).filter(|number| *number != BAD);
 
     // The second run finds the subject that the first has registered.
     let runs: [(&[&str], &str); 2] = [
-        (&["-l", &lines, "--value-schema", &schema, "-T"], "line 29001,"),
-        (&["-l", &csv, "--input", "csv", "--map", ".key = .value.n"], "line 29002,"),
+        (&["-l", &lines, "--value-schema", &schema, "-T"], "line 2901,"),
+        (&["-l", &csv, "--input", "csv", "--map", ".key = .value.n"], "line 2902,"),
     ];
     let mut printed = Vec::new();
     for (flags, line) in runs {
@@ -116,18 +118,21 @@ fn mapped_and_encoded_records_keep_their_order_and_line_numbers() {
 
 #[test]
 fn followed_files_are_mapped_in_order() {
-    const LINES: usize = 8000;
+    const LINES: usize = 800;
     let node = Node::start();
     let directory = tempfile::tempdir().unwrap();
     let now = jiff::Timestamp::now();
-    let cri = |number: usize| format!("{now} stdout F {}", document(number));
-    let row = |number: usize| format!("{number},a note that makes the input larger than one chunk");
+    // The first chunk of 256 KiB is read on one thread.
+    let note = "x".repeat(600);
+    let json = |number: usize| format!(r#"{{"id":"{number}","note":"{note}"}}"#);
+    let cri = |number: usize| format!("{now} stdout F {}", json(number));
+    let row = |number: usize| format!("{number},{note}");
     let map = "select(.value.id | tonumber % 3 != 0) | .key = .value.id | (., .)";
     let kept = (0..LINES).filter(|number| number % 3 != 0);
     let expected = joined(kept, |number| format!("{number}\n{number}"));
     for (input, text) in [
         ("cri", joined(0..LINES, cri)),
-        ("json", joined(0..LINES, document)),
+        ("json", joined(0..LINES, json)),
         ("csv", format!("id,note\n{}", joined(0..LINES, row))),
     ] {
         let path = directory.path().join(input);
