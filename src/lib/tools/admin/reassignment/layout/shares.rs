@@ -10,7 +10,7 @@ use super::Layout;
 /// Evens out the replicas of each topic. Returns whether one has become more even.
 pub fn even_out_topics(layout: &mut Layout) -> bool {
     let mut has_improved = false;
-    for topic in 0..layout.topics.len() {
+    for topic in topics_with_several_partitions(layout) {
         let partitions = &layout.partitions[layout.topics[topic].clone()];
         // A replica that has to move anyway costs nothing to send elsewhere.
         if partitions.iter().any(|partition| partition.replicas != partition.origin) {
@@ -29,7 +29,7 @@ pub fn even_out_leaders(layout: &mut Layout) {
         partition.leader = partition.replicas[0];
         layout.nodes[partition.leader].leaders_count += 1;
     }
-    for topic in 0..layout.topics.len() {
+    for topic in topics_with_several_partitions(layout) {
         let mut shares = TopicShares::new(layout, topic, Unit::Leadership);
         even_out(&mut shares, layout);
     }
@@ -298,6 +298,11 @@ impl Shares for AllLeaderships {
         }
         passed_count
     }
+}
+
+/// Any other topic is always even.
+fn topics_with_several_partitions(layout: &Layout) -> Vec<usize> {
+    (0..layout.topics.len()).filter(|topic| layout.topics[*topic].len() > 1).collect()
 }
 
 fn topics_led_by(layout: &Layout, node: usize) -> Vec<usize> {
