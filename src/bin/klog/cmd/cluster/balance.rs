@@ -27,7 +27,7 @@ const ROUNDS_MAX: usize = 4;
 
 #[derive(clap::Args)]
 struct BalanceArgs {
-    /// Cordon these brokers and move all their replicas, e.g. 3 or 3,4
+    /// Cordon and empty these brokers, e.g. 3 or 3,4
     ///
     /// To use a broker again, run 'klog config unset cordoned.log.dirs --broker ID', and balance.
     #[arg(long, value_name = "IDS", value_parser = parse_brokers)]
