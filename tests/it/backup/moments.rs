@@ -149,12 +149,12 @@ fn a_moment_within_a_transaction_has_none_of_its_records() {
     let scene = Scene::new();
     // Both transactions are open at the first moment, and only the first ends before the second.
     let script = r#"now() { date -u +%Y-%m-%dT%H:%M:%S.%3NZ; }
-        has() { until a consume t -e --isolation $1 | grep $2 > /dev/null; do :; done; }
+        has() { until a consume t -e --isolation uncommitted | grep $1 > /dev/null; do :; done; }
         echo start | a produce t; a backup dir; mkfifo x y
-        a produce t --txn x < x & exec 3> x; echo debit >&3; has uncommitted debit; first=$!
-        (exec 3>&-; a produce t --txn y < y) & exec 4> y; echo other >&4; has uncommitted other
+        a produce t --txn x < x & exec 3> x; echo debit >&3; has debit; first=$!
+        (exec 3>&-; a produce t --txn y < y) & exec 4> y; echo other >&4; has other
         echo plain | a produce t; one=$(now)
-        echo credit >&3; exec 3>&-; wait $first; has committed debit; two=$(now)
+        echo credit >&3; exec 3>&-; wait $first; a consume t -o start -c 2; two=$(now)
         exec 4>&-; wait; a backup dir
         b restore dir --until $one --prefix 1.; b restore dir --until $two --prefix 2."#;
     scene.ok(script);

@@ -190,6 +190,7 @@ pub(super) struct SavedPieces {
 /// Consecutive batches of one partition within a file. A restore keeps millions of these in memory.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 #[serde(from = "PieceFields", into = "PieceFields")]
+#[repr(C, packed(4))]
 pub(super) struct Piece {
     /// The index of its file.
     pub file: u32,
