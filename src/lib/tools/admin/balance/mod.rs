@@ -81,6 +81,7 @@ impl Balance {
             reporter.warn("the brokers report no sizes, so the plan counts only replicas");
         }
         check_exist(&admin, &cluster, &ongoing, drained).await?;
+        warn_of_missing_racks(&cluster, drained, reporter);
         let cordons = Cordons::plan(&admin, &cluster, &dirs, drained).await?;
         let disks = Disks::new(&dirs);
         let mut changes = plan_changes(&cluster, &cordons.existing, drained, disks.clone())?;
@@ -216,6 +217,19 @@ fn check_brokers(cluster: &Cluster, drained: &[BrokerId]) -> Result<(), ToolErro
             .hint(format!("start it, or move its replicas to the others with --drain {id}")));
     }
     Ok(())
+}
+
+/// Explains why a broker may get less than its share.
+fn warn_of_missing_racks(cluster: &Cluster, drained: &[BrokerId], reporter: &dyn Reporter) {
+    let staying = cluster.brokers.values().filter(|broker| !drained.contains(&broker.id));
+    let (with_rack, without): (Vec<_>, Vec<_>) = staying.partition(|broker| broker.rack.is_some());
+    if !with_rack.is_empty() && !without.is_empty() {
+        reporter.warn(&format!(
+            "broker {} has no broker.rack, so it gets no replica that would cost a partition one \
+             of its racks; set it to give the broker its share",
+            list_of(without.iter().map(|broker| broker.id))
+        ));
+    }
 }
 
 /// Fails if a drained broker is neither registered nor has replicas, which is probably a typo.

@@ -183,6 +183,15 @@ fn partition_leaves_a_rack_only_for_a_known_one() {
 }
 
 #[test]
+fn broker_without_a_rack_replaces_no_known_rack() {
+    assert_eq!(replicas(&grown("xyx", "-", 2, &[1; 6]).balance(&[]).0), [3, 6, 3, 0]);
+    assert_eq!(replicas(&grown("xyx", "-", 2, &[1; 6]).balance(&[id(1)]).0), [0, 6, 6, 0]);
+    // These partitions have no second rack to lose, or a replica to spare.
+    assert_eq!(replicas(&grown("xyx", "-", 1, &[1; 12]).balance(&[]).0), [3; 4]);
+    assert_eq!(replicas(&grown("xyx", "-", 3, &[1; 6]).balance(&[]).0), [4, 6, 4, 4]);
+}
+
+#[test]
 fn offline_partition_is_left_out() {
     let mut case = grown("-", "-", 1, &[1; 5]);
     case.cluster.topics.values_mut().next().unwrap().partitions[0].leader = None;

@@ -173,20 +173,33 @@ impl Layout {
     }
 
     /// Returns the move that adds a rack to a partition, and suits its topic's `counts` best. A
-    /// broker without a rack is no target, because it may be in the same one.
+    /// broker without a rack is no target, because it may be in the same one. For that reason, a
+    /// replica that is about to be copied to one goes elsewhere too.
     fn move_to_new_rack(&self, index: usize, counts: &[usize]) -> Option<(usize, usize)> {
-        let replicas = &self.partitions[index].replicas;
+        let Partition { replicas, origin, .. } = &self.partitions[index];
         let in_rack_of = |node: usize| {
             let rack = self.nodes[node].rack;
             replicas.iter().filter(|other| self.nodes[**other].rack == rack).count()
         };
         let load = |node: usize| (counts[node], self.count(node));
-        let sources = replicas.iter().copied().filter(|from| in_rack_of(*from) > 1);
+        let is_unsure = |node: usize| {
+            !self.nodes[node].has_rack
+                && !origin.contains(&node)
+                && self.has_other_rack(index, node)
+        };
+        let sources =
+            replicas.iter().copied().filter(|from| in_rack_of(*from) > 1 || is_unsure(*from));
         let moves = sources.flat_map(|from| (0..self.nodes.len()).map(move |to| (from, to)));
         moves
             .filter(|(_, to)| self.nodes[*to].has_rack && in_rack_of(*to) == 0)
             .filter(|(from, to)| self.can_move(index, *from, *to))
             .min_by_key(|(from, to)| (load(*to), Reverse(load(*from))))
+    }
+
+    /// Returns whether a replica of the partition, other than the one on `node`, has a rack.
+    fn has_other_rack(&self, index: usize, node: usize) -> bool {
+        let replicas = &self.partitions[index].replicas;
+        replicas.iter().any(|other| *other != node && self.nodes[*other].has_rack)
     }
 
     /// Moves replicas straight from brokers above their target to brokers below it. Evening out one
@@ -308,8 +321,14 @@ impl Layout {
         let rack_of = |node: usize| self.nodes[node].rack;
         let is_covered = |rack| replicas.iter().any(|node| *node != from && rack_of(*node) == rack);
         let has_room = |room: i64| room >= *bytes || origin.contains(&to);
+        // A broker without a rack may be in that of another replica.
+        let may_share_rack = || {
+            self.nodes[from].has_rack
+                && !self.nodes[to].has_rack
+                && self.has_other_rack(partition, from)
+        };
         !replicas.contains(&to)
-            && (!is_covered(rack_of(to)) || is_covered(rack_of(from)))
+            && (is_covered(rack_of(from)) || !(is_covered(rack_of(to)) || may_share_rack()))
             && self.nodes[to].room_bytes.is_some_and(has_room)
             && replicas.iter().all(|node| *node == from || !self.is_cordoned(*node))
     }
