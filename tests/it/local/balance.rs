@@ -114,7 +114,10 @@ fn second_run_finishes_a_killed_one_and_removes_its_throttle() {
     first.wait();
     assert_eq!(moving().as_array().unwrap().len(), 1);
     let health = || sandbox.cluster("health --json").assert_success();
+    let finished = "topic create finished -r 1 -c leader.replication.throttled.replicas=0:1";
+    sandbox.run(finished).assert_success();
     assert_eq!(health().json()["throttled"], json!([]));
+    sandbox.run("topic delete finished -y").assert_success();
 
     sandbox.run("config set leader.replication.throttled.rate=1GB --broker 1").assert_success();
     sandbox.run("config set follower.replication.throttled.rate=1GB --broker 2").assert_success();

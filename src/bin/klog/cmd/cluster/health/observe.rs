@@ -32,7 +32,7 @@ pub struct Observation {
     pub visibility: Visibility,
     pub log_dirs: Result<LogDirs, ClientError>,
     pub transactions: Transactions,
-    /// The topics that have throttled replicas but no reassignment.
+    /// The topics that have throttled replicas, if the cluster has no reassignment.
     pub throttled: Vec<String>,
 }
 
@@ -152,15 +152,15 @@ fn could_use_more_racks(cluster: &Cluster, replicas: &[BrokerId], racks: &BTreeS
     is_shared && !racks.is_subset(&used)
 }
 
-/// Returns the throttled topics that no reassignment needs, as far as the user may see their configs.
+/// Returns the throttled topics whose configs the user may see, unless a reassignment is running.
+/// A balance releases the topics that it has finished only later.
 fn forgotten_throttles(session: &Session, cluster: &Cluster) -> Vec<String> {
     let admin = session.client.admin();
     let search = async {
         let throttles = Throttles::fetch(&admin, cluster).await.ok()?;
         throttles.topics().next()?;
         let moving = admin.list_reassignments(None).await.ok()?;
-        let is_idle = |topic: &&str| moving.iter().all(|it| it.tp.topic.as_str() != *topic);
-        Some(throttles.topics().filter(is_idle).map(str::to_owned).collect())
+        moving.is_empty().then(|| throttles.topics().map(str::to_owned).collect())
     };
     let found = session.block_on(async { tokio::time::timeout(BROKER_TIMEOUT, search).await });
     found.ok().flatten().unwrap_or_default()
