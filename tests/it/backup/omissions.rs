@@ -66,16 +66,32 @@ fn following_is_unhealthy_while_it_cannot_save() {
 }
 
 #[test]
+fn following_notices_a_silent_leader_between_runs() {
+    let scene = Scene::new();
+    scene.ok("echo 1 | a produce t");
+    let script = "exec_a backup dir --follow --interval 1h --http 127.0.0.1:0";
+    let mut job = MirrorProcess::spawn(&mut scene.command(script));
+    let started = job.stderr_lines.find(|line| line.contains("started ")).unwrap();
+    let address = started.split_once("http://").unwrap().1.trim_end_matches("/metrics");
+    expect(address, (200, ""), &["records_out_total 1", "lag_records 0"]);
+    scene.ok("a cluster fault add --api ListOffsets --delay 30s");
+    expect(address, (503, "has not responded"), &[]);
+}
+
+#[test]
 fn schema_ids_without_their_schemas_fail_both_commands() {
     let scene = Scene::new();
     scene
-        .ok(r"echo plain | a produce t; echo 50496002:v | a produce numbers -K: --key-schema int64
+        .ok(r"echo plain | a produce t; echo 50496002:1799510879343 | a produce numbers -K: --key-schema int64 --value-schema int64
         a backup dir; printf '\0\0\0\0\1\2' | a produce t");
     for _ in 0..2 {
         scene.run("a backup dir").assert_failure(1, &["of t have schema ids", "--registry"]);
     }
     scene.ok("a backup dir --without schemas; b restore dir -t numbers");
-    scene.run("b restore dir").assert_failure(1, &["of t have schema ids", "--keep-schema-ids"]);
+    for restore in ["b restore dir", "b restore dir --dry-run"] {
+        scene.run(restore).assert_failure(1, &["of t have schema ids", "--keep-schema-ids"]);
+    }
+    scene.ok("b restore dir --dry-run --keep-schema-ids");
     scene.run("b topic describe t").assert_failure(1, &[]);
     assert_eq!(scene.words("b restore dir --keep-schema-ids; b consume t -e -f '%o '"), "0 1");
 }
@@ -132,6 +148,9 @@ fn jobs_do_not_repeat_their_work_in_a_restored_topic() {
     }
     scene.ok(&format!("echo 3 >> app.log; a {ship}; b {ship}; b produce new --follow app.log -e"));
     assert_eq!(scene.words("a consume logs -e; b consume logs -e"), "1 2 3 1 2 3");
+
+    let unmarked = scene.run("b restore dir -t t --prefix x. --progress-topic p").assert_success();
+    assert!(unmarked.stderr.contains("cannot tell that these topics were restored"));
 
     scene.run("b topic redrive dlq -y").assert_failure(1, &["was restored", "-p 0 -o 1"]);
     scene.ok(&format!("b {fail}; b topic redrive dlq -y -p 0 -o 1"));

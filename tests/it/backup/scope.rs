@@ -21,7 +21,8 @@ fn named_topics_change_no_other_subject() {
         echo 1 | a produce plain; a produce t <<< 7; a produce copy --value-schema t-value <<< 7
         a backup dir"#);
     let latest = "b schema get common; b schema get t-value";
-    scene.ok("b restore dir -t plain; b restore dir -t copy");
+    scene.ok("b restore dir -t plain; a backup named -t plain; b restore named --prefix named.");
+    scene.ok("b restore dir -t copy");
     assert_eq!(scene.words(latest), r#""int" "int""#);
     assert_eq!(scene.words("b consume copy -e -s avro"), "7");
 }
@@ -52,6 +53,9 @@ fn offsets_alone_return_only_to_the_saved_topic() {
     // The next run saves the mistake.
     scene.ok("a group reset g --to 1 -y; a backup dir");
     assert_eq!(scene.words(&format!("a {restore} --until {moment}; {offsets}")), "t,0,3 t,0,1");
+    let trimmed = scene.run(&format!("a topic trim t -o 4 -y; a {restore} --until {moment}"));
+    assert!(trimmed.assert_success().stderr.contains("offset 3 of t-0, which has been deleted"));
+    assert_eq!(scene.words("a group export g"), "t,0,4");
     scene.run(&format!("b {restore}")).assert_failure(1, &["'t' is not the saved one"]);
     scene.run(&format!("a {restore} --groups typo")).assert_failure(1, &["matches 'typo'"]);
     scene.run("a restore dir --offsets-only").assert_failure(2, &["--groups"]);

@@ -204,7 +204,7 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
     let moment = Moment::load(&args.dir, &params, &out)?;
     let declared = saved::declared(&moment.definitions, &args.with)?;
     if args.dry_run {
-        return print_plan(moment, prefix, out);
+        return print_plan(moment, &args, out);
     }
 
     let registry = if args.keep_schema_ids {
@@ -268,7 +268,7 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn restore_offsets(saved: &SavedOffsets, started: Instant, ctx: &Context) -> anyhow::Result<()> {
     let session = Session::open_current(ctx)?;
-    let summary = saved.restore(session.endpoint())?;
+    let summary = saved.restore(session.endpoint(), &ctx.out)?;
     ctx.out.info(format!("the offsets are those of {}", format_time(saved.time_ms)));
     let outcome = Outcome {
         topics: saved.topics_count(),
@@ -279,8 +279,12 @@ fn restore_offsets(saved: &SavedOffsets, started: Instant, ctx: &Context) -> any
     outcome.print("restored", started, ctx.out)
 }
 
-fn print_plan(mut moment: Moment, prefix: &str, out: Output) -> anyhow::Result<()> {
+fn print_plan(mut moment: Moment, args: &RestoreArgs, out: Output) -> anyhow::Result<()> {
+    let prefix = args.prefix.as_deref().unwrap_or_default();
     moment.verify(Depth::Records)?;
+    if !args.keep_schema_ids {
+        moment.check_schema_ids()?;
+    }
     moment.report_left_out(&out);
     let time = format_time(moment.time_ms);
     if moment.allows_loss {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::TcpListener;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -28,6 +29,9 @@ const STALLED_AFTER: Duration = Duration::from_secs(60);
 struct Service {
     status: &'static Status,
     stall: Mutex<StallDetector>,
+    /// Whether the last measurement for a tool that runs at intervals has timed out. The tool itself
+    /// notices that only in its next run.
+    is_unanswered: AtomicBool,
 }
 
 /// Tells a stalled tool from an idle one.
@@ -48,7 +52,11 @@ pub fn server(listener: TcpListener, status: &'static Status) -> io::Result<impl
         let _guard = runtime.enter();
         Acceptor::new(listener, None)?
     };
-    let service = Arc::new(Service { status, stall: Mutex::default() });
+    let service = Arc::new(Service {
+        status,
+        stall: Mutex::default(),
+        is_unanswered: AtomicBool::new(false),
+    });
     Ok(move || {
         runtime.spawn(monitor::serve(acceptor, service.clone()));
         runtime.block_on(Box::pin(service.sample()));
@@ -65,6 +73,8 @@ impl Service {
             if let Some(client) = reading.client.take() {
                 let measuring = measure_lag(&client, &mut reading, &mut ages);
                 let measured = tokio::time::timeout(SAMPLE_TIMEOUT, Box::pin(measuring)).await;
+                self.is_unanswered
+                    .store(reading.is_periodic && measured.is_err(), Ordering::Relaxed);
                 lag = measured.ok().flatten();
                 status.set_lag(lag.filter(|_| reading.is_complete));
             }
@@ -95,7 +105,10 @@ impl Service {
         }
         let stalled =
             self.stall.lock().unwrap_or_else(PoisonError::into_inner).stalled_for(Instant::now());
-        self.outage().or_else(|| self.status.failure()).or(stalled.map(|time| {
+        let unanswered = self.is_unanswered.load(Ordering::Relaxed).then(|| {
+            format!("cannot read: a leader has not responded for {} s", SAMPLE_TIMEOUT.as_secs())
+        });
+        self.outage().or_else(|| self.status.failure()).or(unanswered).or(stalled.map(|time| {
             format!("stalled: records are waiting, and none was finished for {} s", time.as_secs())
         }))
     }

@@ -69,6 +69,9 @@ pub(super) struct State {
     pub groups: BTreeMap<TopicKey, SavedGroups>,
     /// The topics that the cluster has, and the backup lacks.
     pub unsaved_topics: Option<BTreeSet<String>>,
+    /// Whether every run has named its topics, so that only their subjects belong to the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub names_topics: Option<bool>,
     pub schemas: Option<Archive>,
     /// Only the first run with schemas has them all. Later runs have these.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -260,6 +263,7 @@ impl State {
         self.groups.extend(changes.groups);
         self.definitions.extend(changes.definitions);
         self.unsaved_topics = changes.unsaved_topics.or(self.unsaved_topics.take());
+        self.names_topics = changes.names_topics.or(self.names_topics);
         if changes.schemas.is_some() {
             self.schemas = changes.schemas;
         }
@@ -280,6 +284,7 @@ impl State {
             groups: changed(&self.groups, &earlier.groups),
             definitions: changed(&self.definitions, &earlier.definitions),
             unsaved_topics: unless_equal(&self.unsaved_topics, &earlier.unsaved_topics),
+            names_topics: self.names_topics.filter(|_| self.names_topics != earlier.names_topics),
             schemas: if both.is_some() { None } else { self.schemas.clone() },
             schema_changes: Vec::from_iter(schema_changes),
         }

@@ -35,6 +35,8 @@ pub struct Moment {
     pub(super) schemas: Archive,
     /// The subjects of the topics that are not selected.
     pub(super) other_subjects: BTreeSet<String>,
+    /// Whether every run has named its topics.
+    pub(super) names_topics: bool,
 }
 
 impl Moment {
@@ -76,6 +78,7 @@ impl Moment {
             includes_deleted: params.includes_deleted,
             schemas,
             other_subjects: BTreeSet::new(),
+            names_topics: history.before.names_topics.or(history.after.names_topics) == Some(true),
         };
         moment.select_topics(&mut history, params, reporter)?;
         Ok(moment)

@@ -11,8 +11,9 @@ use super::format::{State, TopicKey, offset};
 use super::groups::{Offsets, commit_offsets, is_selected};
 use crate::client::{CommittedOffset, Topics, concurrently};
 use crate::records::time::format_time;
-use crate::tools::{Endpoint, ToolError, ToolErrorKind};
-use crate::types::{Offset, TopicName};
+use crate::tools::offsets::Watermarks;
+use crate::tools::{Endpoint, Reporter, ToolError, ToolErrorKind};
+use crate::types::TopicName;
 
 /// The offsets that some groups had at one run.
 pub struct SavedOffsets {
@@ -77,13 +78,18 @@ impl SavedOffsets {
     }
 
     /// Commits the offsets, unless one of them may name another record than it did.
-    pub fn restore(&self, to: Endpoint<'_>) -> Result<RestoreSummary, ToolError> {
+    pub fn restore(
+        &self,
+        to: Endpoint<'_>,
+        reporter: &dyn Reporter,
+    ) -> Result<RestoreSummary, ToolError> {
         self.check_topics(to)?;
-        self.check_ends(to)?;
-        let requests = self
-            .groups
-            .iter()
-            .map(|(name, it)| commit_offsets(to.client, name, it.is_share, it.offsets.clone()));
+        let logs = self.fetch_logs(to)?;
+        let mut requests = Vec::new();
+        for (name, group) in &self.groups {
+            let offsets = self.within_logs(name, &logs, reporter)?;
+            requests.push(commit_offsets(to.client, name, group.is_share, offsets));
+        }
         let mut summary = RestoreSummary::default();
         for (group, result) in self.groups.keys().zip(to.wait(concurrently(requests))) {
             match result {
@@ -113,23 +119,40 @@ impl SavedOffsets {
         Ok(())
     }
 
-    fn check_ends(&self, to: Endpoint<'_>) -> Result<(), ToolError> {
-        let all = || self.groups.values().flat_map(|group| &group.offsets);
-        let tps = Vec::from_iter(BTreeSet::from_iter(all().map(|(tp, _)| tp.clone())));
-        let logs = to.watermarks(&tps)?.require_all()?;
-        for (tp, at) in all() {
-            let end = logs.of(tp).map_or(Offset::ZERO, |(_, end)| end);
-            if end < at.offset {
-                let message = format!(
-                    "{tp} ends at offset {end}, before the offset {} of {}",
-                    at.offset,
-                    format_time(self.time_ms)
-                );
+    fn fetch_logs(&self, to: Endpoint<'_>) -> Result<Watermarks, ToolError> {
+        let tps = self.groups.values().flat_map(|group| group.offsets.keys());
+        let tps = Vec::from_iter(BTreeSet::from_iter(tps.cloned()));
+        Ok(to.watermarks(&tps)?.require_all()?)
+    }
+
+    /// Returns the offsets to commit for a group. A client would take one before the log's start for
+    /// invalid, and might skip to the end.
+    fn within_logs(
+        &self,
+        group: &str,
+        logs: &Watermarks,
+        reporter: &dyn Reporter,
+    ) -> Result<Offsets, ToolError> {
+        let mut offsets = self.groups[group].offsets.clone();
+        for (tp, at) in &mut offsets {
+            let (start, end) = logs.of(tp).unwrap_or_default();
+            let saved = at.offset;
+            if end < saved {
+                let time = format_time(self.time_ms);
+                let message =
+                    format!("{tp} ends at offset {end}, before the offset {saved} of {time}");
                 return Err(ToolError::new(ToolErrorKind::OffsetPastEnd, message)
                     .hint("leave its topic out with --exclude"));
             }
+            if saved < start {
+                reporter.warn(&format!(
+                    "group '{group}' was at offset {saved} of {tp}, which has been deleted; it gets \
+                     the first offset, {start}"
+                ));
+                at.offset = start;
+            }
         }
-        Ok(())
+        Ok(offsets)
     }
 }
 

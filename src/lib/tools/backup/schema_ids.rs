@@ -16,6 +16,8 @@ pub(super) struct IdSample {
     records_count: usize,
     counts: [usize; 2],
     ids_counts: [usize; 2],
+    /// Whether one with an id does not have the size of a number or a UUID.
+    has_other_size: [bool; 2],
 }
 
 impl IdSample {
@@ -24,7 +26,10 @@ impl IdSample {
         let headers: Vec<Header<'_>> = record.headers.collect();
         for (part, bytes) in [(RecordPart::Key, record.key), (RecordPart::Value, record.value)] {
             let Some(bytes) = bytes else { continue };
-            let has_id = id_header(&headers, part).is_some() || starts_with_id(bytes, part);
+            let has_header = id_header(&headers, part).is_some();
+            let has_id = has_header || schema_id(Some(bytes), None).is_some_and(|id| id < ID_MAX);
+            self.has_other_size[part as usize] |=
+                has_header || (has_id && !may_be_binary(bytes, part));
             self.counts[part as usize] += 1;
             self.ids_counts[part as usize] += usize::from(has_id);
         }
@@ -38,12 +43,13 @@ impl IdSample {
 
     /// Goes by the majority, because some binary records look as if they had an id.
     pub fn has_ids(&self) -> bool {
-        self.ids_counts.iter().zip(self.counts).any(|(ids_count, count)| ids_count * 2 > count)
+        [RecordPart::Key as usize, RecordPart::Value as usize]
+            .into_iter()
+            .any(|part| self.has_other_size[part] && self.ids_counts[part] * 2 > self.counts[part])
     }
 }
 
-fn starts_with_id(bytes: &[u8], part: RecordPart) -> bool {
-    // Many keys are 64-bit numbers. If a topic's keys have schemas, its values have them too.
-    let may_be_number = part == RecordPart::Key && bytes.len() == size_of::<i64>();
-    !may_be_number && schema_id(Some(bytes), None).is_some_and(|id| id < ID_MAX)
+/// A large 64-bit number starts like a schema id. So can a UUID, or such a number with a window.
+fn may_be_binary(bytes: &[u8], part: RecordPart) -> bool {
+    bytes.len() == 8 || (part == RecordPart::Key && bytes.len() == 16)
 }

@@ -124,12 +124,14 @@ impl<'a> Restore<'a> {
         if params.progress_topic.is_some_and(|topic| names.contains(topic)) {
             return Err(ToolError::invalid("--progress-topic needs a topic of its own"));
         }
-        if params.names_topics {
+        if params.names_topics || moment.names_topics {
             subjects::select_own_subjects(&mut moment);
         }
         let mut restore = Restore { moment, to, params, names, left_out: Vec::new(), reporter };
         restore.find_claims(&restore.store().peek(to, reporter)?)?;
-        restore.check_schema_ids()?;
+        if restore.restores_schemas() {
+            restore.moment.check_schema_ids()?;
+        }
         restore.moment.report_left_out(reporter);
         Ok(restore)
     }
@@ -203,6 +205,12 @@ impl<'a> Restore<'a> {
         summary.errors.append(&mut self.left_out);
         progress.job.commit()?;
         progress.job.close()?;
+        if self.params.progress_topic.is_some() {
+            self.reporter.warn(
+                "with --progress-topic, other commands cannot tell that these topics were restored; \
+                 start a log shipper with -o end, and a redrive after the restored dead letters",
+            );
+        }
         Ok(summary)
     }
 
@@ -255,7 +263,7 @@ impl<'a> Restore<'a> {
         progress.job.commit()?;
         if !new_ids.is_empty() {
             self.reporter
-                .info("the registry has other ids for some schemas, and the records get them");
+                .info("the registry has other ids for some schemas, so any records with those ids get them");
         }
         Ok(new_ids)
     }

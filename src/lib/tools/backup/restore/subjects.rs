@@ -28,17 +28,19 @@ impl Restore<'_> {
         let has_topic = self.names.iter().any(|name| name.as_str() == SCHEMAS_TOPIC);
         !self.params.keeps_schema_ids && !has_topic
     }
+}
 
-    /// Fails if records have ids whose schemas the backup lacks. The target's registry may use
-    /// them for others, now or later.
-    pub(super) fn check_schema_ids(&self) -> Result<(), ToolError> {
-        if !self.restores_schemas() {
+impl Moment {
+    /// Fails if verified records have ids whose schemas the backup lacks. The target's registry may
+    /// use them for others, now or later.
+    pub fn check_schema_ids(&self) -> Result<(), ToolError> {
+        if self.topics.iter().any(|topic| topic.name().as_str() == SCHEMAS_TOPIC) {
             return Ok(());
         }
         // Release 0.3.0 did not note what it lacked.
-        let has_no_schemas = self.moment.schemas.subjects().next().is_none();
+        let has_no_schemas = self.schemas.subjects().next().is_none();
         let mut names = Vec::new();
-        for topic in &self.moment.topics {
+        for topic in &self.topics {
             if topic.lacks_schemas || (has_no_schemas && self.starts_with_ids(topic)?) {
                 names.push(topic.name());
             }
@@ -62,8 +64,7 @@ impl Restore<'_> {
         // An earlier run has checked the records that it has written.
         let mut unwritten = topic.partitions.iter().filter(|it| it.written_end == 0);
         if let Some(partition) = unwritten.find(|it| it.records_count() > 0) {
-            let files = &self.moment.files;
-            partition.for_each_from(files, 0, &mut |_, record| sample.add(record))?;
+            partition.for_each_from(&self.files, 0, &mut |_, record| sample.add(record))?;
         }
         Ok(sample.has_ids())
     }

@@ -276,6 +276,9 @@ impl Saver<'_, '_> {
         self.update_configs()?;
         self.update_groups(&mut groups);
         self.update_schemas();
+        if self.manifest().time_ms == 0 || self.state.names_topics == Some(true) {
+            self.state.names_topics = Some(self.backup.params.names_topics);
+        }
         self.publish_positions();
 
         let saved = self.save_records(cluster, on_progress);
