@@ -211,6 +211,18 @@ group-configs: {g: {share.delivery.count.limit: 7}}";
     assert_eq!(apply(&sandbox, yaml, "-y").code, 2);
     let denied = apply(&sandbox, "topics: {t: {}}", as_reviewer);
     assert_eq!(steps(&denied), ["topic t create: TOPIC_AUTHORIZATION_FAILED"]);
+
+    sandbox.run("topic create kept old").assert_success();
+    let prune = |flag: &str, pattern: &str| {
+        apply(&sandbox, "topics: {kept: {}}", &format!("{flag} --prune {pattern} {as_reviewer}"))
+    };
+    assert_eq!(steps(&prune("--dry-run", "old")), ["topic old delete: not validated"]);
+    sandbox.run("acl add describe --deny --user review --topic old").assert_success();
+    let missed = prune("--check", "old");
+    assert!(missed.code == 1 && format!("{missed:?}").contains("may not describe"), "{missed:?}");
+    prune("--check", "kept").assert_success();
+    let widening = apply(&sandbox, "acls: []", "--prune old");
+    assert!(widening.stdout.contains("Let more users in by deleting 1 ACL?"), "{widening:?}");
 }
 
 #[test]
@@ -261,6 +273,7 @@ fn plan_that_locks_out_its_user_is_refused() {
             format!("{acl}- {{user: ops, deny: all, cluster: true, from: 127.0.0.0/8}}"),
             "acl ops add",
         ),
+        (format!("{acl}- {{user: ops, deny: all, cluster: true, from: '::1'}}"), "acl ops add"),
         (format!("users: []\n{acl}"), "user ops delete"),
         (user.replace("pw", "new"), "user ops password"),
     ] {
@@ -273,6 +286,9 @@ fn plan_that_locks_out_its_user_is_refused() {
     assert_eq!(steps(&elsewhere), ["acl ops add: locked_out", "acl ops delete: not done"]);
     let narrower = apply(&sandbox, &acl.replace("all,", "alter,"), as_ops);
     assert_eq!(steps(&narrower), ["acl ops add: done", "acl ops delete: done"]);
+    let loopback = acl.replace("true", "true, from: '::1'");
+    assert_eq!(steps(&apply(&sandbox, &loopback, as_ops)), steps(&narrower));
+    assert_eq!(steps(&apply(&sandbox, "acls: []", as_ops)), ["acl ops delete: locked_out"]);
 }
 
 #[test]
@@ -356,4 +372,29 @@ fn reassignment_in_progress_is_neither_saved_nor_pruned() {
     assert!(run("topic replicas --json").contains("\"t\""), "the partition is still moving");
     run(&format!("restore {saved} --prefix r"));
     assert_eq!(run("export rt"), before.replace("  t:", "  rt:"));
+}
+
+#[test]
+fn plain_listener_with_other_defaults_than_kafkas() {
+    let sandbox = Sandbox::new();
+    let settings = "{allow.everyone.if.no.acl.found: true, log.retention.ms: 3600000}";
+    up_from(&sandbox, &format!("sasl: PLAIN\nacls: []\nsettings: {settings}")).assert_success();
+    let yaml = "topics: {t: {}}
+users: [{name: a, password: pw}, {name: b, password: pw}, {name: c, password: pw}]
+acls: [{user: [a, b], allow: read, topic: t}, {user: c, allow: read, topic: [t1, u]},
+  {user: x, allow: read, topic: 'u*'}]";
+    let created = apply(&sandbox, yaml, "").assert_success();
+    assert!(created.stderr.contains("retention.ms=3600000 applies to 1 new topic"), "{created:?}");
+    apply(&sandbox, yaml, "--check").assert_success();
+    assert_eq!(apply(&sandbox, &yaml.replacen("pw", "new", 1), "--check").code, 1);
+
+    // Without their last ACLs, `t` and `t1` would be open to everyone.
+    let deleted = sandbox.run("user delete a b -y").assert_success();
+    assert_eq!(deleted.stderr.matches("keeping an ACL").count(), 2, "{deleted:?}");
+    let pruned = apply(&sandbox, "users: []", "--prune -y");
+    assert_eq!(steps(&pruned), ["acl c delete: done", "user c delete: done"]);
+    assert_eq!(sandbox.run("acl list --no-headers").stdout.lines().count(), 4);
+
+    let colliding = apply(&sandbox, "topics: {n.x: {}, n_x: {}}", "");
+    assert_eq!((colliding.code, &*steps(&colliding)[0]), (1, "topic n.x create: not done"));
 }

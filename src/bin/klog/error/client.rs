@@ -154,6 +154,9 @@ fn config_mistake(scope: Option<Scope>, name: &str, value: &str) -> Option<Strin
     } else if name.ends_with(".ms") && value.contains(char::is_alphabetic) {
         "the value is in milliseconds; on the command line and in YAML, it can also be a whole \
          number with a unit, such as 90s, 12h or 7d"
+    } else if name.ends_with(".bytes") && value.contains(char::is_alphabetic) {
+        "the value is in bytes; on the command line and in YAML, it can also have a unit, such as \
+         1MB for 1,000,000 or 1MiB for 1,048,576"
     } else {
         return None;
     };

@@ -22,6 +22,7 @@ use crate::protocol::api::k51_alter_user_scram_credentials::{
     RequestUpsertion,
 };
 use crate::security::{Mechanism, Password, SaslMechanism};
+use crate::types::address::{is_loopback, split_host_port};
 
 /// The parameters of a user's SCRAM credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -133,12 +134,37 @@ impl Admin {
         password: &Password,
         mechanism: Mechanism,
     ) -> Result<Option<bool>, ClientError> {
+        self.signs_in(user, password, SaslMechanism::Scram(mechanism)).await
+    }
+
+    /// Returns whether `user` can sign in with PLAIN. That sends the password itself, so it is
+    /// tried only over TLS or loopback.
+    pub async fn accepts_plain_password(
+        &self,
+        user: &str,
+        password: &Password,
+    ) -> Result<bool, ClientError> {
+        let is_local = self.client.cluster().brokers.values().all(|broker| {
+            split_host_port(&broker.address).is_some_and(|(host, _)| is_loopback(host))
+        });
+        if !self.client.config().security.tls && !is_local {
+            return Ok(false);
+        }
+        Ok(self.signs_in(user, password, SaslMechanism::Plain).await? == Some(true))
+    }
+
+    async fn signs_in(
+        &self,
+        user: &str,
+        password: &Password,
+        mechanism: SaslMechanism,
+    ) -> Result<Option<bool>, ClientError> {
         let mut config = self.client.config().clone();
         if !config.security.login {
             return Ok(None);
         }
         config.security.replace_credentials(user.to_owned(), password.clone());
-        config.security.mechanism = Some(LoginMechanism::Password(SaslMechanism::Scram(mechanism)));
+        config.security.mechanism = Some(LoginMechanism::Password(mechanism));
         match Box::pin(Client::connect(config)).await {
             Ok(_) => Ok(Some(true)),
             Err(ClientError::Login { cause, .. }) => {

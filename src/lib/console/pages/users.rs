@@ -125,8 +125,10 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
         )));
     }
     check_not_needed(request, user)?;
-    let admin = request.console.dedicated_client().await?.admin();
-    let acls = Box::pin(users::orphaned_acls(&admin, user, None)).await?;
+    let client = request.console.dedicated_client().await?;
+    let admin = client.admin();
+    let mut acls = Box::pin(users::orphaned_acls(&admin, user, None)).await?;
+    Box::pin(users::keep_last_acls(&client, std::slice::from_mut(&mut acls))).await?;
     if !request.has("confirmed") {
         let listed: Vec<String> = acls.iter().map(|acl| visible(&acl.to_string())).collect();
         let with_acls = if acls.is_empty() {

@@ -99,7 +99,8 @@ pub mod topics {
 
 pub mod users {
     pub use crate::tools::admin::users::{
-        delete, delete_acls, fetch_credentials, new_credentials, orphaned_acls, set_password,
+        delete, delete_acls, fetch_credentials, keep_last_acls, new_credentials, orphaned_acls,
+        set_password,
     };
 }
 

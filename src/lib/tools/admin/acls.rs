@@ -1,7 +1,11 @@
 //! Checks, builds and displays ACLs with names as users write them.
 
+use std::collections::BTreeSet;
+
+use super::topic_config::DESCRIBE_TIMEOUT;
 use crate::client::{
-    Acl, AclOperation, Admin, ClientError, ErrorCode, PatternType, Permission, ResourceKind,
+    Acl, AclOperation, Admin, Client, ClientError, ConfigEntry, ConfigResource, ConfigSource,
+    ErrorCode, PatternType, Permission, ResourceKind,
 };
 pub use crate::resources::acl_names::{ANY, USER_PREFIX, operation_named, principal_of};
 use crate::resources::acl_names::{applies_to, combinations, pattern};
@@ -27,6 +31,48 @@ pub fn is_deleted_with_user(acl: &Acl, user: &str) -> bool {
     acl.rule.permission == Permission::Allow
         && user != ANY
         && acl.rule.principal.strip_prefix(USER_PREFIX) == Some(user)
+}
+
+/// Fetches the configs of any one broker, if the user may describe them.
+pub async fn broker_configs(client: &Client) -> Option<Vec<ConfigEntry>> {
+    let id = *client.cluster().brokers.keys().next()?;
+    let admin = client.admin().within(DESCRIBE_TIMEOUT);
+    admin.try_configs_of(ConfigResource::broker(id), false).await
+}
+
+/// Returns whether a broker with these configs lets everyone use a resource that has no ACL. Apache
+/// Kafka lists the config if it is set, but hides its value.
+pub fn allows_everyone(configs: &[ConfigEntry]) -> bool {
+    configs.iter().any(|entry| {
+        entry.name == "allow.everyone.if.no.acl.found"
+            && entry.source != ConfigSource::Default
+            && entry.value.as_deref().is_none_or(|value| value.eq_ignore_ascii_case("true"))
+    })
+}
+
+/// Returns those of the `deleted` ACLs without which the brokers would let everyone use a resource.
+/// `all` has the other ACLs, and may include the deleted ones.
+pub async fn last_of_resources(client: &Client, deleted: &[Acl], all: &[Acl]) -> BTreeSet<Acl> {
+    if deleted.is_empty() || !broker_configs(client).await.is_some_and(|it| allows_everyone(&it)) {
+        return BTreeSet::new();
+    }
+    let deleted = BTreeSet::from_iter(deleted);
+    let remaining = all.iter().filter(|acl| !deleted.contains(acl));
+    let patterns: BTreeSet<_> =
+        remaining.map(|acl| (acl.kind, acl.pattern, acl.name.as_str())).collect();
+    let is_covered = |acl: &Acl| {
+        let name = acl.name.as_str();
+        let mut prefixes = (1..=name.len()).filter_map(|len| name.get(..len));
+        patterns.contains(&(acl.kind, acl.pattern, name))
+            || patterns.contains(&(acl.kind, PatternType::Literal, ANY))
+            || prefixes.any(|prefix| patterns.contains(&(acl.kind, PatternType::Prefixed, prefix)))
+    };
+    deleted.iter().copied().filter(|acl| !is_covered(acl)).cloned().collect()
+}
+
+/// Says why one of the [`last_of_resources`] is not deleted with its user.
+pub fn kept_note(acl: &Acl) -> String {
+    format!("keeping an ACL, because without it everyone could use the resource: {acl}")
 }
 
 /// Returns whether the host of `acl` is a subnet.

@@ -3,7 +3,7 @@
 use super::acls;
 use super::item_results::each_result;
 use crate::client::{
-    Acl, Admin, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential,
+    Acl, Admin, Client, ClientError, CredentialChange, ErrorCode, Mechanism, ScramCredential,
 };
 use crate::records::text::{list_of, shell_quote};
 use crate::tools::{Reporter, ToolError};
@@ -124,6 +124,24 @@ pub async fn orphaned_acls(
     let mut acls = acls::fetch_if_enabled(admin).await?;
     acls.retain(|acl| acls::is_deleted_with_user(acl, user));
     Ok(acls)
+}
+
+/// Takes those ACLs out of the [`orphaned_acls`] of each user that keep others from a resource.
+/// Returns a note for each.
+pub async fn keep_last_acls(
+    client: &Client,
+    orphaned: &mut [Vec<Acl>],
+) -> Result<Vec<String>, ClientError> {
+    let deleted = orphaned.concat();
+    if deleted.is_empty() {
+        return Ok(Vec::new());
+    }
+    let all = acls::fetch_if_enabled(&client.admin()).await?;
+    let kept = acls::last_of_resources(client, &deleted, &all).await;
+    for of_user in orphaned {
+        of_user.retain(|acl| !kept.contains(acl));
+    }
+    Ok(kept.iter().map(acls::kept_note).collect())
 }
 
 /// Deletes the [`orphaned_acls`] of a user who has been deleted.

@@ -8,20 +8,18 @@ use super::error::{ApplyError, Cause, failure};
 use super::plan::{Change, Failures, Plan, Stage, State};
 use super::selection::Selection;
 use crate::client::{
-    Acl, AclOperation, Client, ClientError, ConfigResource, ConfigSource, LoginMechanism,
-    Permission, ResourceKind,
+    Acl, AclOperation, Client, ClientError, ConfigSource, LoginMechanism, Permission, ResourceKind,
 };
 use crate::records::text::count_of;
 use crate::resources::entries::{AclEntry, Binding};
 use crate::tools::admin::acls::{
-    ANY, applies_to_user, check_subnets, combine, display_name, fetch_if_enabled, has_subnet,
-    is_deleted_with_user, principal_of, user_of,
+    ANY, allows_everyone, applies_to_user, broker_configs, check_subnets, combine, display_name,
+    fetch_if_enabled, has_subnet, is_deleted_with_user, kept_note, last_of_resources, principal_of,
+    user_of,
 };
 use crate::tools::admin::topic_config::value_in;
 use crate::types::Subnet;
 use crate::types::address::split_host_port;
-
-const ALLOWS_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 /// Returns the ACLs of one entry of a file.
 pub fn bindings(entry: &AclEntry) -> Result<Vec<Acl>, ApplyError> {
@@ -140,6 +138,13 @@ pub fn plan(
         .filter(|acl| is_pruned(acl) || is_orphaned(acl))
         .cloned()
         .collect();
+    let all = Vec::from_iter(existing.iter().chain(&added).cloned());
+    let mut last = connection.block_on(last_of_resources(connection.client(), &deleted, &all));
+    let kept = BTreeSet::from_iter(last.extract_if(.., |acl| !is_pruned(acl)));
+    for acl in &kept {
+        connection.reporter().warn(&kept_note(acl));
+    }
+    deleted.retain(|acl| !kept.contains(acl));
     // No state in between may allow more than both ends do, or stop the requests that follow.
     let own = own_user(connection.client()).map(|user| principal_of(&user));
     let is_own = |acl: &Acl| own.as_ref().is_some_and(|own| concerns_admin(acl, own));
@@ -153,6 +158,12 @@ pub fn plan(
     if restricting > 0 {
         plan.questions
             .push(format!("Take access away with {}?", count_of(restricting as u64, "ACL change")));
+    }
+    let is_widening = |acl: &&Acl| acl.rule.permission == Permission::Deny || last.contains(*acl);
+    let widening = deleted.iter().filter(is_widening).count();
+    if widening > 0 {
+        let acls = count_of(widening as u64, "ACL");
+        plan.questions.push(format!("Let more users in by deleting {acls}?"));
     }
     let mut additions: Vec<Change> = added
         .iter()
@@ -221,10 +232,7 @@ pub fn plan(
 /// Fails the first change of a stage that needs `alter` on the cluster. Its requests have no mode
 /// that only validates.
 pub fn check_may_alter(connection: &dyn Connection) -> Failures {
-    // Some brokers do not report the operations.
-    let operations =
-        connection.block_on(connection.client().admin().cluster_operations()).unwrap_or_default();
-    if operations.is_empty() || operations.contains(&AclOperation::Alter) {
+    if connection.may_alter_cluster() {
         return Failures::new();
     }
     let message = "cannot change users or ACLs: that needs the operation 'alter' on the cluster";
@@ -262,9 +270,17 @@ fn lockout<'a>(
     let old = rules(before);
     let new = rules(after);
     let allows = |rules: &[crate::client::AclEntry], host: &str| {
-        let mut rules = rules.iter().filter(|rule| covers_host(&rule.host, host));
-        !rules.clone().any(|rule| rule.permission == Permission::Deny)
-            && rules.any(|rule| rule.operation != AclOperation::Describe)
+        let denies = |host: &str| {
+            let mut denied = rules.iter().filter(|rule| rule.permission == Permission::Deny);
+            denied.any(|rule| covers_host(&rule.host, host))
+        };
+        let mut own = rules.iter().filter(|rule| covers_host(&rule.host, host));
+        !denies(host)
+            && !denies(other_loopback(host))
+            && own.any(|rule| rule.operation != AclOperation::Describe)
+    };
+    let may_allow = |rules: &[crate::client::AclEntry], host: &str| {
+        allows(rules, host) || allows(rules, other_loopback(host))
     };
     // NAT can change the address that a remote broker sees, so the client may have any of these.
     // A subnet stands for those of its addresses that no narrower ACL names.
@@ -278,18 +294,14 @@ fn lockout<'a>(
         Some(_) | None => {}
     }
     let is_first = before.is_empty() && !after.is_empty();
-    hosts.retain(|host| is_first || allows(&old, host));
-    if hosts.iter().all(|host| allows(&new, host)) {
+    hosts.retain(|host| is_first || may_allow(&old, host));
+    if (old == new && !is_first) || hosts.iter().all(|host| allows(&new, host)) {
         return Lockout::No;
     }
-    let may_keep = hosts.iter().any(|host| allows(&new, host));
+    let may_keep = hosts.iter().any(|host| may_allow(&new, host));
 
-    // Apache Kafka lists these two configs if they are set, but hides their values.
-    let broker = cluster.brokers.keys().next().copied();
-    let admin = connection.client().admin();
-    let configs = broker.and_then(|id| {
-        connection.block_on(admin.try_configs_of(ConfigResource::broker(id), false))
-    });
+    // Apache Kafka lists the super users if they are set, but hides the value.
+    let configs = connection.block_on(broker_configs(connection.client()));
     let value = |name| value_in(configs.as_deref()?, name);
     let is_set = |name| {
         configs.as_ref().is_none_or(|all| {
@@ -300,17 +312,27 @@ fn lockout<'a>(
         Some(users) => own.map(|own| users.split(';').any(|user| user.trim() == own)),
         None => (!is_set("super.users")).then_some(false),
     };
-    let is_open = is_set(ALLOWS_EVERYONE)
-        && value(ALLOWS_EVERYONE).is_none_or(|it| it.eq_ignore_ascii_case("true"));
+    let is_open = configs.as_deref().is_none_or(allows_everyone);
     match (own, is_super_user) {
         (_, Some(true)) => Lockout::No,
         // Without an ACL, only a super user can have come this far.
         _ if is_first && !is_open => Lockout::No,
+        _ if after.is_empty() && configs.is_none() => Lockout::Possible,
         _ if after.is_empty() && is_open => Lockout::No,
         _ if may_keep => Lockout::Possible,
         (Some(own), Some(false)) => Lockout::Certain(own),
         (Some(own), None) if !is_first => Lockout::Certain(own),
         _ => Lockout::Possible,
+    }
+}
+
+/// klog's brokers take the two loopback addresses for one host, and Apache Kafka does not. Any
+/// other host is returned as it is.
+fn other_loopback(host: &str) -> &str {
+    match host {
+        "127.0.0.1" => "::1",
+        "::1" => "127.0.0.1",
+        other => other,
     }
 }
 

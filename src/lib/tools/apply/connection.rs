@@ -3,7 +3,7 @@
 use std::pin::{Pin, pin};
 
 use super::error::{ApplyError, Cause};
-use crate::client::{Client, ClientError};
+use crate::client::{AclOperation, Client, ClientError};
 use crate::tools::Reporter;
 
 /// A cluster that is used from a thread that may block.
@@ -24,6 +24,13 @@ impl dyn Connection + '_ {
         let mut output = None;
         self.run(pin!(async { output = Some(future.await) }));
         output.expect("the future has completed")
+    }
+
+    /// Returns `false` only if the brokers say so. Some do not report the operations.
+    pub(super) fn may_alter_cluster(&self) -> bool {
+        let operations = self.block_on(self.client().admin().cluster_operations());
+        let operations = operations.unwrap_or_default();
+        operations.is_empty() || operations.contains(&AclOperation::Alter)
     }
 }
 

@@ -40,6 +40,8 @@ pub struct Change {
     /// Whether the change only sets a value that is already inherited. The cluster matches without
     /// it, until someone changes the default.
     pub is_in_effect: bool,
+    /// Whether no request can test if the user may make the change.
+    pub(super) has_untested_right: bool,
 }
 
 pub enum State {
@@ -49,7 +51,7 @@ pub enum State {
     /// The cluster has something newer than the files, which no change takes back.
     Undeclared,
     Validated,
-    /// The user of a dry run may not make the change, so the cluster has not checked it.
+    /// The user of a dry run may lack the right to make the change.
     NotValidated,
     Done,
     Failed(ApplyError),
@@ -86,6 +88,7 @@ impl Change {
             state: State::Planned,
             done: "done",
             is_in_effect: false,
+            has_untested_right: false,
         }
     }
 
@@ -121,6 +124,7 @@ impl<'a> Plan<'a> {
     ) {
         for change in &mut changes {
             change.kind = stage.kind();
+            change.has_untested_right |= change.kind == Kind::Schemas;
         }
         if !changes.is_empty() {
             self.stages.insert(stage, Batch { changes, send: Box::new(send) });
@@ -164,11 +168,13 @@ impl<'a> Plan<'a> {
     }
 
     /// Like [`Self::validate`], for a plan that another user will perform. A change that this user
-    /// may not make is not a failure.
+    /// may not make is not a failure. Only an administrator is assumed to have the untested rights.
     pub fn review(&mut self) {
         self.validate();
+        let has_untested = self.changes().any(|change| change.has_untested_right);
+        let doubts_untested = has_untested && !self.connection.may_alter_cluster();
         for batch in self.stages.values_mut() {
-            batch.excuse_denied();
+            batch.excuse_denied(doubts_untested);
         }
     }
 
@@ -184,7 +190,7 @@ impl<'a> Plan<'a> {
 }
 
 impl Batch<'_> {
-    fn excuse_denied(&mut self) {
+    fn excuse_denied(&mut self, doubts_untested: bool) {
         // One such failure stands for the whole batch.
         let is_all_denied = self.changes.iter().any(|change| {
             matches!(
@@ -196,7 +202,8 @@ impl Batch<'_> {
             let is_denied = if let State::Failed(error) = &change.state {
                 error.is_denied()
             } else {
-                is_all_denied && matches!(change.state, State::Validated)
+                let is_in_doubt = is_all_denied || (doubts_untested && change.has_untested_right);
+                is_in_doubt && matches!(change.state, State::Validated)
             };
             if is_denied {
                 change.state = State::NotValidated;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use super::error::{ApplyError, Cause, failure};
 use super::plan::{Change, Failures, Plan, Stage, State};
 use super::selection::Selection;
-use crate::records::text::list_of;
+use crate::records::text::{count_of, list_of};
 use crate::registry::declared::{DeclaredReference, DeclaredSchema, DeclaredText, Pin};
 use crate::registry::plan::{
     History, SchemaChange, SchemaPlan, SchemaStep, histories, levels_in_effect,
@@ -18,6 +18,7 @@ use crate::registry::{
 };
 use crate::resources::entries::SchemaEntry;
 use crate::schema::SchemaType;
+use crate::tools::Reporter;
 
 /// The compatibility level of a registry that sets none.
 const DEFAULT_LEVEL: &str = "BACKWARD";
@@ -187,6 +188,7 @@ pub fn plan<'a>(
         }
     }
 
+    note_inherited_levels(registry, declared, &schemas.steps, plan.connection.reporter());
     let mut changes = changes_of(registry, &schemas.steps)?;
     changes.extend(undeclared_versions(declared, &schemas));
     plan.add(Stage::Schemas, changes, move |dry_run| {
@@ -216,6 +218,38 @@ pub fn plan<'a>(
         if dry_run { Failures::new() } else { delete(registry, &deleted) }
     });
     Ok(())
+}
+
+/// Reports each level other than the default that new subjects get without declaring it.
+fn note_inherited_levels(
+    registry: &RegistryClient,
+    declared: &[DeclaredSchema],
+    steps: &[SchemaStep],
+    reporter: &dyn Reporter,
+) {
+    let with_level = declared.iter().filter(|entry| entry.level.is_some());
+    let with_level: BTreeSet<&str> = with_level.map(|entry| entry.subject.as_str()).collect();
+    let subjects: Vec<&str> = steps
+        .iter()
+        .filter(|step| matches!(step.change, SchemaChange::Register { latest: None, .. }))
+        .map(|step| step.subject.as_str())
+        .filter(|subject| !with_level.contains(subject))
+        .collect();
+    // A user who may register need not be allowed to read the levels.
+    let levels = levels_in_effect(registry, &subjects).unwrap_or_default();
+    let mut inheriting: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for (subject, level) in subjects.into_iter().zip(levels) {
+        if level != DEFAULT_LEVEL {
+            inheriting.entry(level).or_default().push(subject);
+        }
+    }
+    for (level, subjects) in inheriting {
+        reporter.info(&format!(
+            "the registry's compatibility level {level} applies to {}, such as '{}'",
+            count_of(subjects.len() as u64, "new subject"),
+            subjects[0]
+        ));
+    }
 }
 
 /// Returns the row of each step.

@@ -26,6 +26,11 @@ impl Selection {
         self.0.is_empty()
     }
 
+    /// Returns whether `name` is selected, without counting that as a match.
+    pub fn would_select(&self, name: &str) -> bool {
+        self.is_everything() || self.0.iter().any(|pattern| pattern.regex.is_match(name))
+    }
+
     pub(super) fn has(&self, name: &str) -> bool {
         let mut has = self.is_everything();
         for pattern in self.0.iter().filter(|pattern| pattern.regex.is_match(name)) {

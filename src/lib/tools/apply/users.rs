@@ -202,7 +202,7 @@ fn wanted_credentials(
 }
 
 /// Signs in with the declared password. Returns `None` if the listener offers none of the user's
-/// mechanisms.
+/// mechanisms, unless it accepts the password with PLAIN.
 async fn has_password(
     admin: &Admin,
     user: &User,
@@ -216,7 +216,11 @@ async fn has_password(
             result => is_accepted = is_accepted.or(result),
         }
     }
-    Ok(is_accepted)
+    if is_accepted.is_some() || credentials.is_empty() {
+        return Ok(is_accepted);
+    }
+    // A rejection proves nothing, because PLAIN may check other passwords than those of SCRAM.
+    Ok(admin.accepts_plain_password(&user.name, password).await?.then_some(true))
 }
 
 /// Refuses a change that takes the credentials of the user who runs the plan.

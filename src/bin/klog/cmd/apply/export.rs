@@ -2,14 +2,13 @@
 
 use std::io::{self, Write as _};
 
-use klog::client::Topics;
 use klog::internal::records::text::list_of;
 use klog::internal::resources::Resources;
-use klog::internal::tools::admin::hidden_topics::hidden_topics;
 use klog::internal::tools::apply::{Kind, Selection, export};
 
 use super::KindArgs;
 use crate::args::patterns;
+use crate::cmd::plan::{find_hidden, warn_hidden_subjects};
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, Failure};
@@ -49,12 +48,12 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut file = Resources::default();
     for (_, kind) in Kind::ALL.iter().filter(|(_, kind)| !args.kinds.without.contains(kind)) {
         let read = match kind {
-            Kind::Schemas => read_schemas(&mut file, &args, selection, ctx),
+            Kind::Schemas => read_schemas(&mut file, &args, selection, session, ctx),
             kind => export::read(&mut file, *kind, session, selection).map_err(anyhow::Error::from),
         };
         read.map_err(|error| out.cannot_read(*kind, error))?;
     }
-    let hidden = find_hidden(session, &args)?;
+    let hidden = check_visible(session, &args, selection)?;
     if hidden.is_none()
         && let Some(pattern) = selection.unmatched().next()
     {
@@ -74,19 +73,15 @@ fn run(args: ExportArgs, ctx: &Context) -> anyhow::Result<()> {
 
 /// Returns a failure if the export lacks topics that the user may not describe. Pruning with such a
 /// file would delete them.
-fn find_hidden(session: &Session, args: &ExportArgs) -> anyhow::Result<Option<Failure>> {
+fn check_visible(
+    session: &Session,
+    args: &ExportArgs,
+    selection: &Selection,
+) -> anyhow::Result<Option<Failure>> {
     if args.kinds.without.contains(&Kind::Topics) {
         return Ok(None);
     }
-    let patterns = patterns(&args.pattern)?;
-    let cluster = session.block_on(session.client.metadata(Topics::All))?;
-    let mut hidden = session.block_on(hidden_topics(&session.client, &cluster))?;
-    hidden.retain(|name| {
-        let name = name.as_str();
-        let is_selected = patterns.is_empty() || patterns.iter().any(|(_, it)| it.is_match(name));
-        // Brokers and registries name their own topics like this.
-        is_selected && !name.starts_with('_')
-    });
+    let hidden = find_hidden(session, &|name| selection.would_select(name))?;
     if hidden.is_empty() {
         return Ok(None);
     }
@@ -100,10 +95,14 @@ fn read_schemas(
     file: &mut Resources,
     args: &ExportArgs,
     selection: &Selection,
+    session: &Session,
     ctx: &Context,
 ) -> anyhow::Result<()> {
     match session::registry::find(ctx, args.kinds.registry.registry.as_deref())? {
-        Some(registry) => export::read_schemas(file, &registry, selection)?,
+        Some(registry) => {
+            export::read_schemas(file, &registry, selection)?;
+            warn_hidden_subjects(session, selection)?;
+        }
         None => ctx.out.info("no schema registry is configured, so the export has no schemas"),
     }
     Ok(())

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::args::{self, ConfirmArgs};
 use crate::cmd::cluster::secrets;
-use crate::cmd::plan::{confirm_plan, parse_prune};
+use crate::cmd::plan::{check_pruned_visible, confirm_plan, parse_prune, warn_hidden_subjects};
 use crate::cmd::schema::RegistryArgs;
 use crate::command::{Resource, Scope, Subcommand};
 use crate::context::Context;
@@ -132,7 +132,8 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     let pruned = args.prune.as_deref().map(parse_prune).transpose()?;
     let pruned = pruned.as_ref();
     let (mut declared, empty_file) = files::read(&args.file, &args.kinds.without, out)?;
-    if args.check || args.confirm.dry_run {
+    let is_preview = args.check || args.confirm.dry_run;
+    if is_preview {
         declared.skip_passwords(&secrets::is_missing);
     }
     declared.resolve_passwords(&secrets::substitute)?;
@@ -169,24 +170,33 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         out.warn(format!("nothing matches --prune '{pattern}'"));
     }
 
+    let hidden = check_pruned_visible(&session, declared.topics.as_ref().and(pruned), is_preview)?;
+    if let Some(selection) = registry.as_ref().and(pruned) {
+        warn_hidden_subjects(&session, selection)?;
+    }
     warn_unresolved(&plan, out);
     let rows = Vec::from_iter(plan.differences());
-    if rows.is_empty() && (args.check || !plan.has_changes()) {
+    if rows.is_empty() && hidden.is_none() && (args.check || !plan.has_changes()) {
         out.info("no changes: the cluster already matches the files");
     }
+    let differs = args.check && !rows.is_empty();
     if args.check {
-        report(rows.iter().copied(), "differs", out)?;
-        return if rows.is_empty() { Ok(()) } else { Err(SilentExit(FAILED).into()) };
+        report(rows.into_iter(), "differs", out)?;
+    } else {
+        execute(&session, &mut plan, args.confirm)?;
     }
-    execute(&session, &mut plan, args.confirm)
+    if let Some(failure) = &hidden {
+        out.error(failure);
+    }
+    if differs || hidden.is_some() { Err(SilentExit(FAILED).into()) } else { Ok(()) }
 }
 
 /// Explains the rows for which the plan changes nothing.
 fn warn_unresolved(plan: &Plan<'_>, out: Output) {
     if plan.changes().any(|change| matches!(change.state, State::Unknown)) {
         out.warn(
-            "a password is not compared without its secret, or on a listener without SCRAM; it \
-             stays as it is, and 'klog user password' sets it",
+            "a password lacks its secret, or fails on a listener without SCRAM; it stays as it \
+             is, and 'klog user password' sets it",
         );
     }
     if plan.changes().any(|change| matches!(change.state, State::Undeclared)) {
@@ -206,7 +216,9 @@ fn execute(session: &Session, plan: &mut Plan<'_>, confirm: ConfirmArgs) -> anyh
         plan.validate();
     }
     if plan.changes().any(|change| matches!(change.state, State::NotValidated)) {
-        out.warn("the cluster has not validated the changes that this user may not make");
+        out.warn(
+            "some changes are not validated, because this user may lack the right to make them",
+        );
     }
     if plan.has_failed() {
         let result = report(plan.changes(), "not done", out);
@@ -228,9 +240,14 @@ fn report<'a>(
     out: Output,
 ) -> anyhow::Result<()> {
     let mut report = Report::new(out, "steps");
+    let mut last_message = None;
     for change in changes {
         if let State::Failed(failure) = &change.state {
-            report.fail(StepKey::of(change), failure.clone());
+            // One request fails all config changes of a topic.
+            let is_repeated = last_message.replace(&failure.message) == Some(&failure.message);
+            if out.json || !is_repeated {
+                report.fail(StepKey::of(change), failure.clone());
+            }
         } else {
             report.add(StepRow::of(change, pending));
         }

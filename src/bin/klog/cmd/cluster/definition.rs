@@ -195,10 +195,14 @@ impl DefinedClusterArgs {
 
 /// Splits the files of `-f` into the first and the others, if they are Compose files.
 fn compose_files(files: &[PathBuf]) -> Result<Option<(&PathBuf, &[PathBuf])>, Failure> {
+    const HINT: &str = "start the cluster from one file, and add the others with 'klog apply'";
     match files {
         _ if files.iter().any(|file| compose::is_compose_file(file)) => Ok(files.split_first()),
+        [file] if file.is_dir() => {
+            Err(Failure::usage(format!("{} is a directory", file.display())).hint(HINT))
+        }
         [] | [_] => Ok(None),
-        _ => Err(Failure::usage("-f can be repeated only for Docker Compose files")),
+        _ => Err(Failure::usage("-f can be repeated only for Docker Compose files").hint(HINT)),
     }
 }
 

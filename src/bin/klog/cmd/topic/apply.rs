@@ -5,7 +5,7 @@ use klog::internal::tools::apply::{self, Change, Selection, State};
 use serde::Serialize;
 
 use crate::args::ConfirmArgs;
-use crate::cmd::plan::{confirm_plan, parse_prune, read_text};
+use crate::cmd::plan::{check_pruned_visible, confirm_plan, parse_prune, read_text};
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, FAILED, Failure, SilentExit};
@@ -106,7 +106,9 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
     }
     let is_shown = |change: &&Change| !(args.check && change.is_in_effect);
     let has_rows = plan.changes().any(|change| is_shown(&change));
-    if !has_rows {
+    let is_preview = args.check || args.confirm.dry_run;
+    let hidden = check_pruned_visible(&session, pruned.as_ref(), is_preview)?;
+    if !has_rows && hidden.is_none() {
         out.info(format!(
             "no changes: topics already match {}",
             if path == "-" { "stdin" } else { path }
@@ -139,5 +141,12 @@ fn run(args: ApplyArgs, ctx: &Context) -> anyhow::Result<()> {
         }
     }
     report.finish()?;
-    if args.check && has_rows { Err(SilentExit(FAILED).into()) } else { Ok(()) }
+    if let Some(failure) = &hidden {
+        out.error(failure);
+    }
+    if (args.check && has_rows) || hidden.is_some() {
+        Err(SilentExit(FAILED).into())
+    } else {
+        Ok(())
+    }
 }

@@ -247,6 +247,9 @@ fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
         let fetch = users::orphaned_acls(&admin, user, only);
         acls.push(if args.keep_acls { Vec::new() } else { session.block_on(fetch)? });
     }
+    for note in session.block_on(users::keep_last_acls(&session.client, &mut acls))? {
+        out.warn(note);
+    }
     check_not_needed(&session, &users)?;
     let own = own_user(&session.client);
     if let Some((user, _)) = users

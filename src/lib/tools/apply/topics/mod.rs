@@ -1,6 +1,7 @@
 //! Compares topics with their declarations.
 
 mod ignored;
+mod inherited;
 mod perform;
 mod step;
 
@@ -92,7 +93,11 @@ pub fn plan(
             if dry_run == is_dry_run {
                 let done =
                     steps.iter().enumerate().filter(|(index, _)| !failures.contains_key(index));
-                note_ineffective(connection, &Vec::from_iter(done.map(|(_, step)| step)), dry_run);
+                let done = Vec::from_iter(done.map(|(_, step)| step));
+                note_ineffective(connection, &done, dry_run);
+                if !dry_run {
+                    connection.block_on(inherited::report(connection, &done));
+                }
             }
             failures
         });
@@ -247,9 +252,17 @@ fn steps(
 ) -> Vec<Step> {
     let mut planner = Planner::new(cluster, cordoned);
     let mut steps = Vec::new();
+    // Brokers compare a new name with the existing topics, but not with the others of its request.
+    let mut metric_names = BTreeMap::new();
     for (name, wanted) in declared {
         match cluster.topics.get(name) {
-            None => steps.push(Step::Create(new_topic(name, wanted))),
+            None => steps.push(match metric_names.insert(name.as_str().replace('.', "_"), name) {
+                None => Step::Create(new_topic(name, wanted)),
+                Some(other) => {
+                    let reason = format!("collides with '{other}', as '.' counts as '_'");
+                    Step::Impossible { topic: name.clone(), reason }
+                }
+            }),
             Some(topic) => {
                 steps.extend(partitions_step(topic, wanted));
                 steps.extend(config_steps(

@@ -115,6 +115,12 @@ impl Step {
         let (what, from, to) = self.columns();
         let done = if matches!(self, Step::Replicas { .. }) { "moving" } else { "done" };
         let is_in_effect = matches!(self, Step::Set { is_in_effect: true, .. });
-        Change { done, is_in_effect, ..Change::new(self.topic(), what, from, to) }
+        let has_untested_right = matches!(self, Step::Replicas { .. } | Step::Delete { .. });
+        Change {
+            done,
+            is_in_effect,
+            has_untested_right,
+            ..Change::new(self.topic(), what, from, to)
+        }
     }
 }
