@@ -103,6 +103,12 @@ fn a_run_that_ends_before_its_manifest_is_repeated() {
     assert_eq!(scene.words("b restore dir; b consume t -e; ls dir/data | wc -l"), "1 2 3 4 5 6 2");
     scene.ok("echo 7 | a produce t; a backup dir; cp first.json dir/manifest.json");
     scene.run("a backup dir").assert_failure(1, &["is older than the runs beside it"]);
+    let notes = scene.run("klog restore dir --dry-run").assert_success().stderr;
+    assert!(notes.contains("the manifest is older"), "{notes}");
+
+    scene.run("rm dir/manifest.json; b restore dir").assert_failure(1, &["--allow-loss"]);
+    let restore = "b restore dir --allow-loss --prefix 2.; b consume 2.t -e";
+    assert_eq!(scene.words(restore), "1 2 3 4 5 6 7");
 }
 
 #[test]

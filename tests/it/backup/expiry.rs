@@ -40,3 +40,28 @@ fn a_file_that_the_last_moment_does_not_need_may_be_missing() {
     scene.ok("klog restore dir --dry-run");
     assert_eq!(scene.words("b restore dir; b consume t -e"), "4 5");
 }
+
+#[test]
+fn a_standby_is_told_of_records_that_it_never_gets() {
+    let scene = Scene::new();
+    scene.ok(
+        "seq 3 | a produce t; a backup dir; b restore dir; seq 4 6 | a produce t; a backup dir",
+    );
+    scene.ok(&format!("a topic trim t -o 6 -y; echo 7 | a produce t; {EXPIRE}"));
+    scene.run("b restore dir").assert_failure(1, &["t-0 between its offsets 3 and 5"]);
+    scene.ok("seq 8 9 | a produce t; a topic trim t -o 8 -y; ! a backup dir");
+    scene.run("b restore dir").assert_failure(1, &["t-0 between its offsets 7 and 7"]);
+    let notes = scene.run("b restore dir").assert_success().stderr;
+    assert!(notes.contains("an earlier run has restored 5 records"), "{notes}");
+    assert_eq!(scene.words("b consume t -e"), "1 2 3 7 9");
+}
+
+#[test]
+fn damage_that_an_expiry_finds_is_repaired() {
+    let scene = Scene::new();
+    scene.ok("echo abc | a produce t -z none; a backup dir
+         LC_ALL=C tr b B < dir/data/0000000001.0.log > changed; cp changed dir/data/*1.0.log");
+    scene.run(EXPIRE).assert_failure(1, &["is damaged"]);
+    scene.run("a backup dir").assert_failure(1, &["t-0 is saved afresh"]);
+    assert_eq!(scene.words("a backup dir; b restore dir; b consume t -e"), "abc");
+}

@@ -88,7 +88,7 @@ fn a_key_stays_deleted_after_compaction_has_taken_its_tombstone() {
     };
     scene.ok("echo live:2 | a produce t -K:; echo live:3 | a produce t -K:");
     scene.wait_for(&format!("{}) = 1", has_only("live")));
-    scene.ok("a backup dir");
+    scene.ok("a backup dir; b restore dir");
 
     let exact = scene.last_run();
     let earlier = format!("b restore dir --until {} --prefix old.", scene.now());
@@ -104,6 +104,14 @@ fn a_key_stays_deleted_after_compaction_has_taken_its_tombstone() {
     let state = "consume t --last-per-key -f '%k:%s\\n' | sort";
     assert_eq!(scene.ok(&format!("b {state}")), scene.ok(&format!("a {state}")));
     assert_eq!(scene.ok("b consume t -g g -e"), "");
+    // The standby has got a tombstone, and no record twice. A new target needs none.
+    scene.ok(
+        "echo live:4 | a produce t -K:; a backup dir; b restore dir; b restore dir --prefix 2.",
+    );
+    assert_eq!(scene.words("b consume t -g g -e"), "4");
+    let source = scene.ok(&format!("a {state}"));
+    assert_eq!(scene.ok(&format!("b {state}")), source);
+    assert_eq!(scene.ok(&format!("b {}", state.replace(" t ", " 2.t "))), source);
 }
 
 #[test]

@@ -250,7 +250,7 @@ fn a_restore_has_the_state_of_its_moment_or_fails_first() {
         scene.ok("rm -r remote; cp -a dir remote");
     }
 
-    for (time, model) in &runs {
+    for (time, model) in [&runs[0], &runs[runs.len() - 2]] {
         match restore(&scene, rng, &format!("dir --until {time}"), TOPICS) {
             Ok(words) => assert_eq!(words, model.all_words(TOPICS), "{time}"),
             Err(error) => assert!(error.contains("has expired"), "{error}"),

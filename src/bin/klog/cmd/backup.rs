@@ -269,7 +269,7 @@ impl Runner<'_> {
         if let Some(keep) = self.args.keep.filter(|_| summary.is_complete)
             && let Err(error) = self.backup.expire(keep)
         {
-            failures.push(Failure::from(&error.context("cannot delete the expired files")));
+            failures.push(Failure::from(&error.context("while expiring old runs")));
         }
         self.failures = failures;
         Ok(())

@@ -249,8 +249,8 @@ fn run(args: RestoreArgs, ctx: &Context) -> anyhow::Result<()> {
         ));
     }
     list_users(restore.moment(), Some(&session), out);
-    if summary.records < total {
-        let earlier = count_of(total - summary.records, "record");
+    if summary.earlier_records > 0 {
+        let earlier = count_of(summary.earlier_records, "record");
         let advice =
             if summary.records == 0 { "; to write them again, delete their topics" } else { "" };
         out.info(format!("an earlier run has restored {earlier}{advice}"));

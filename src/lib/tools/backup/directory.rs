@@ -75,6 +75,41 @@ impl Directory {
         Ok(Directory { path: path.to_owned(), manifest: read_json(&manifest)?.0 })
     }
 
+    /// If the manifest cannot be read, derives one from the runs, and returns that error too.
+    pub fn open_or_recover(path: &Path) -> Result<(Directory, Option<ToolError>), ToolError> {
+        let error = match Directory::open(path) {
+            Ok(directory) => return Ok((directory, None)),
+            Err(error) => error,
+        };
+        let mut directory = Directory { path: path.to_owned(), manifest: Manifest::default() };
+        for name in directory.list(RUNS).unwrap_or_default().iter().rev() {
+            let Some(number) = number_of(name) else { continue };
+            let Ok(run) = read_run(&path.join(RUNS).join(name)) else { continue };
+            if !run.is_complete {
+                continue;
+            }
+            let checksum = if name.contains(BASE) { run.previous_checksum } else { run.checksum };
+            directory.manifest = Manifest {
+                // It stays the same, so that such a restore can be resumed.
+                id: checksum.clone(),
+                runs_count: number,
+                last_checksum: checksum,
+                time_ms: run.time_ms,
+                ..Manifest::default()
+            };
+            let manifest = path.join(MANIFEST);
+            let error = if manifest.exists() { error } else { damaged(&manifest, "is missing") };
+            return Ok((directory, Some(error)));
+        }
+        Err(error)
+    }
+
+    /// Returns whether there are runs that the manifest does not cover.
+    pub fn has_later_runs(&self) -> Result<bool, ToolError> {
+        let names = self.list(RUNS)?;
+        Ok(names.iter().any(|name| number_of(name) > Some(self.manifest.runs_count)))
+    }
+
     /// Visits the latest base and the committed runs after it, in order.
     pub fn for_each_run(&self, visit: &mut dyn FnMut(Run)) -> Result<(), ToolError> {
         for run in self.runs(self.bases()?[0]) {
@@ -130,6 +165,14 @@ impl Directory {
             return Err(damaged(&path, &problem));
         }
         Ok(())
+    }
+
+    /// Fails if a file is known to be unusable, without reading it.
+    pub fn check_file(&self, file: &DataFile) -> Result<(), ToolError> {
+        if file.is_damaged {
+            return Err(damaged(&self.path.join(&file.path), "has changed"));
+        }
+        self.check_size(file)
     }
 
     /// Returns the sorted names in a subdirectory, which may be missing.
@@ -240,9 +283,8 @@ impl DirectoryWriter {
         let own = self.directory.base_path(base.number);
         let mut runs = Vec::new();
         for name in self.directory.list(RUNS)? {
-            let number = name.split_once('.').and_then(|(number, _)| number.parse::<u64>().ok());
             let path = root.join(RUNS).join(&name);
-            if number.is_some_and(|number| number <= base.number) && path != own {
+            if number_of(&name).is_some_and(|number| number <= base.number) && path != own {
                 runs.push(path);
             }
         }
@@ -337,6 +379,11 @@ pub(super) fn file_error(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> T
 pub(super) fn damaged(path: &Path, problem: &str) -> ToolError {
     let message = format!("the backup is damaged: {} {problem}", path.display());
     ToolError::new(ToolErrorKind::DamagedBackup, message).hint(DAMAGE_HINT)
+}
+
+/// Returns the number in the name of a run's or a base's file.
+fn number_of(name: &str) -> Option<u64> {
+    name.split_once('.')?.0.parse().ok()
 }
 
 fn read_run(path: &Path) -> Result<Run, ToolError> {

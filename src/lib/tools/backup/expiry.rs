@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::directory::DirectoryWriter;
-use super::format::{Piece, Run, SavedTopic, State, TopicKey};
+use super::format::{DataFile, PartitionOffsets, Piece, Run, SavedTopic, State, TopicKey};
 use super::segment::{DataFiles, SegmentWriter, SeriesKey};
 use crate::tools::ToolError;
 use crate::types::{Offset, TopicPartition};
@@ -20,10 +20,11 @@ struct Expired {
     state: State,
     files: DataFiles,
     pieces: BTreeMap<SeriesKey, Vec<Piece>>,
+    expired_ends: PartitionOffsets,
 }
 
 /// Keeps the moments from `cutoff_ms` on. A new base is written only if it is `step_ms` later than
-/// the present one. Returns whether there is one.
+/// the present one. Returns whether there is one. Fails after the commit if it has found damage.
 pub(super) fn expire(
     writer: &DirectoryWriter,
     cutoff_ms: i64,
@@ -66,10 +67,11 @@ pub(super) fn expire(
     }
 
     expired.forget_deleted(&latest);
-    let mut base = expired.into_base(SegmentWriter::new(writer.partial_dir()))?;
+    let (mut base, damage) = expired.into_base(SegmentWriter::new(writer.partial_dir()))?;
     writer.commit_base(&mut base)?;
     writer.remove_replaced(&base)?;
-    Ok(true)
+    let hint = "the next run saves its partitions afresh, if the cluster still has those records";
+    damage.map_or(Ok(true), |error| Err(error.hint(hint)))
 }
 
 impl Expired {
@@ -78,6 +80,7 @@ impl Expired {
         for (key, saved) in self.files.add(&mut run) {
             self.pieces.entry(key).or_default().extend(saved.pieces);
         }
+        self.expired_ends.append(&mut run.expired_ends);
         self.last = run;
     }
 
@@ -89,11 +92,18 @@ impl Expired {
                 topic.partitions.clear();
                 self.state.configs.remove(key);
                 self.state.groups.remove(key);
+                self.expired_ends.remove(key);
             }
         }
     }
 
-    fn into_base(self, mut writer: SegmentWriter) -> Result<Run, ToolError> {
+    /// Also returns the first damage in the pieces that it has read.
+    fn into_base(
+        mut self,
+        mut writer: SegmentWriter,
+    ) -> Result<(Run, Option<ToolError>), ToolError> {
+        let mut expired_ends = std::mem::take(&mut self.expired_ends);
+        let mut damage = None;
         let mut topic = None;
         for (key, pieces) in &self.pieces {
             let partition = self.state.partition(&key.topic, key.partition);
@@ -102,13 +112,21 @@ impl Expired {
                 writer.end_shared_file();
             }
             let tp = key.topic.tp(key.partition);
-            for piece in pieces.iter().filter(|piece| piece.end > partition.log_start) {
+            for piece in pieces {
                 let file = self.files.of(piece);
-                // A damaged piece stays as it is, for a restore to report.
-                if file.is_shared && self.check(&tp, piece).is_ok() {
-                    self.copy((key, &tp), piece, &mut writer)?;
-                } else {
+                if piece.end <= partition.log_start {
+                    if piece.records_count > 0 {
+                        let ends = expired_ends.entry(key.topic.clone()).or_default();
+                        ends.insert(key.partition, piece.end);
+                    }
+                } else if !file.is_shared {
                     writer.keep(key, file, *piece);
+                } else if let Err(error) = self.check(&tp, piece) {
+                    // It stays as it is, for a restore to salvage.
+                    writer.keep(key, &DataFile { is_damaged: true, ..file.clone() }, *piece);
+                    damage.get_or_insert(error);
+                } else {
+                    self.copy((key, &tp), piece, &mut writer)?;
                 }
             }
         }
@@ -120,6 +138,7 @@ impl Expired {
             time_ms: self.last.time_ms,
             is_complete: true,
             changes: self.state,
+            expired_ends,
             ..Run::default()
         };
         writer.finish(&mut base);
@@ -130,7 +149,7 @@ impl Expired {
         let kept = BTreeSet::from_iter(base.data.iter().map(|file| &file.path));
         let paths = self.files.list.into_iter().map(|file| file.path);
         base.obsolete = paths.filter(|path| !kept.contains(path)).collect();
-        Ok(base)
+        Ok((base, damage))
     }
 
     fn check(&self, tp: &TopicPartition, piece: &Piece) -> Result<(), ToolError> {

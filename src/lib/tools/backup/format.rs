@@ -51,6 +51,9 @@ pub(super) struct Run {
     /// run may have had those records.
     #[serde(default, skip_serializing_if = "is_default")]
     pub gaps: BTreeMap<TopicKey, i64>,
+    /// The offset after the last record that a base has dropped, by partition.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub expired_ends: PartitionOffsets,
     /// The files that a base has made obsolete.
     #[serde(default, skip_serializing_if = "is_default")]
     pub obsolete: Vec<PathBuf>,
@@ -124,10 +127,15 @@ pub(super) struct SavedPartition {
     /// Whether the series has never reached the end of the log.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_partial: bool,
+    /// The offset after the last record that was deleted before it was saved.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub lost_end: i64,
     /// The transactions whose markers follow `end`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub open: Transactions,
 }
+
+pub(super) type PartitionOffsets = BTreeMap<TopicKey, BTreeMap<u32, i64>>;
 
 /// The first offset of each transaction, by its producer id.
 pub(super) type Transactions = BTreeMap<i64, i64>;
@@ -164,6 +172,9 @@ pub(super) struct DataFile {
     /// Whether it has the small pieces of any topics.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_shared: bool,
+    /// Whether an expiry has found it damaged.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_damaged: bool,
     /// Set for a file of version 1, which is one piece of any size without transaction markers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub whole: Option<Box<WholeFile>>,
@@ -239,7 +250,7 @@ impl Run {
             let is_overcounted = start > base;
             let whole = WholeFile { checksum: file.checksum, has_tombstones, is_overcounted };
             let whole = Some(Box::new(whole));
-            self.data.push(DataFile { path, bytes_len, start, is_shared: false, whole });
+            self.data.push(DataFile { path, bytes_len, start, whole, ..DataFile::default() });
             let pieces = vec![Piece { file: index, end, records_count, ..Piece::default() }];
             let saved = SavedPieces { partition, series: 0, since_ms: Some(file.since_ms), pieces };
             self.pieces.entry(file.topic).or_default().push(saved);

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::directory::{BrokenRun, Directory};
-use super::format::{Piece, Run, SavedGroups, SavedTopic, State, TopicKey};
+use super::format::{PartitionOffsets, Piece, Run, SavedGroups, SavedTopic, State, TopicKey};
 use super::segment::{DataFiles, SeriesKey};
 use super::selected::{MomentPartition, MomentTopic};
 use crate::records::time::format_time;
@@ -38,8 +38,8 @@ pub(super) struct History {
     /// Whether a selected piece was saved after the moment.
     pub is_cut: bool,
     until_ms: Option<i64>,
-    /// The topics of the base, whose earlier records have expired, and those of the last run.
-    base: BTreeMap<TopicKey, SavedTopic>,
+    expired_ends: PartitionOffsets,
+    /// The topics of the last run.
     latest: BTreeMap<TopicKey, SavedTopic>,
     /// The groups of the run that spans the moment.
     spanning_groups: BTreeMap<TopicKey, SavedGroups>,
@@ -80,7 +80,7 @@ impl History {
             };
             if run.number == base {
                 require_kept(&run, until_ms)?;
-                history.base.clone_from(&run.changes.topics);
+                history.expired_ends.clone_from(&run.expired_ends);
             }
             has_files &= run.data.iter().all(|file| directory.check_size(file).is_ok());
             let is_complete = run.is_complete;
@@ -100,6 +100,13 @@ impl History {
         // With no run to fall back on, the verification names what is missing.
         if history.last_ms == 0 {
             history.add_all(&mut pending, params.is_selected);
+        }
+        if until_ms > directory.manifest.time_ms && directory.has_later_runs()? {
+            reporter.warn(&format!(
+                "leaving out the runs after {}: the manifest is older than they are, as during a \
+                 run or an upload",
+                format_time(directory.manifest.time_ms)
+            ));
         }
         if is_whole {
             history.last_ms = directory.manifest.time_ms;
@@ -239,14 +246,16 @@ impl History {
             let Series { pieces, before_count } =
                 self.series.remove(&series_key(index, series)).unwrap_or_default();
             let known = known.cloned().unwrap_or_default();
-            let base = self.base.get(key).and_then(|it| it.partitions.get(index as usize));
+            let expired_end = self.expired_ends.get(key).and_then(|ends| ends.get(&index));
             let cut_ms = self.until_ms.filter(|_| before_count < pieces.len());
             partitions.push(MomentPartition {
                 tp: key.tp(index),
                 series,
                 start: if includes_deleted { 0 } else { known.log_start },
                 end: pieces.last().map_or(0, |piece| piece.end).max(known.end),
-                kept_start: base.map_or(0, |base| base.log_start),
+                log_start: known.log_start,
+                expired_end: expired_end.copied().unwrap_or(0),
+                lost_end: known.lost_end,
                 written_end: 0,
                 skips_written: false,
                 pieces,

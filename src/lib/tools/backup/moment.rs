@@ -46,7 +46,15 @@ impl Moment {
         params: &MomentParams<'_>,
         reporter: &dyn Reporter,
     ) -> Result<Moment, ToolError> {
-        let directory = Directory::open(path)?;
+        let (directory, damage) = Directory::open_or_recover(path)?;
+        if let Some(error) = damage {
+            if !params.allows_loss {
+                return Err(error.hint(
+                    "copy that file again, or restore the runs that are there with --allow-loss",
+                ));
+            }
+            reporter.warn(&format!("{}; using the runs that are there", error.message));
+        }
         let mut history = History::read(&directory, params, reporter)?;
         let last_ms = history.last_ms;
         if last_ms == 0 {
@@ -204,7 +212,9 @@ impl Moment {
         let earlier = generations.iter().rfind(|key| **key < topic.key);
         let earlier = earlier.and_then(|key| history.before.topics.get(key));
         let partitions = earlier.into_iter().flat_map(|saved| &saved.partitions);
-        if let Some(ms) = partitions.filter_map(|partition| partition.behind_since_ms).max() {
+        if let Some(ms) = partitions.filter_map(|partition| partition.unread_since_ms).min()
+            && ms > 0
+        {
             reporter.warn(&format!(
                 "topic '{name}' was recreated or truncated; to get its earlier records, pass --until {}",
                 format_time(ms)

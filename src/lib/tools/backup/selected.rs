@@ -30,8 +30,11 @@ pub(super) struct MomentPartition {
     pub start: i64,
     /// No selected record is at or after this offset.
     pub end: i64,
-    /// The backup may have deleted the records before this offset.
-    pub kept_start: i64,
+    /// The cluster's log start offset, whatever is selected.
+    pub log_start: i64,
+    /// The offsets after the last record that has expired from the backup, and that it never had.
+    pub expired_end: i64,
+    pub lost_end: i64,
     /// Where the moment of an earlier restore has ended, or 0.
     pub written_end: i64,
     /// Whether the pieces before that need not be read, because counting them is enough.

@@ -4,6 +4,7 @@
 //! later run counts back from that pair. So it need not read what the target has, and the backup may
 //! have expired it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,16 @@ pub(super) struct Claim {
     /// Where each partition ends once the run has written it. Release 0.3.0 did not store this.
     #[serde(default)]
     ends: Vec<PartitionEnd>,
+    /// The number of written records that precede the starts.
+    #[serde(default)]
+    pub earlier_count: u64,
+    /// For each partition that was saved afresh, the source offset before which the target has other
+    /// records than the backup. So no earlier offset can be translated.
+    #[serde(default)]
+    pub renewed_at: BTreeMap<usize, i64>,
+    /// The partitions that were saved afresh since the last run, and their ends in the target.
+    #[serde(skip)]
+    pub renewed: Vec<(usize, i64)>,
     /// Whether damaged records were left out.
     #[serde(default)]
     has_damage: bool,
@@ -152,11 +163,13 @@ impl Restore<'_> {
         let partitions = &mut self.moment.topics[index].partitions;
         for (number, (partition, start)) in partitions.iter_mut().zip(&claim.starts).enumerate() {
             let end = claim.ends.get(number);
-            if is_compacted && partition.series != end.map_or(0, |end| end.series) {
-                return Err("it was saved afresh, so the target may have keys that were deleted");
+            let is_renewed = is_compacted && partition.series != end.map_or(0, |end| end.series);
+            // Without the earlier series, nothing says which of its records the target has.
+            if is_renewed && end.is_none_or(|end| claim.written[number] < end.target) {
+                return Err("it was saved afresh before that restore had ended");
             }
             let Some(end) = end else {
-                if partition.kept_start > *start {
+                if partition.expired_end > *start {
                     return Err(EXPIRED);
                 }
                 partition.select(*start, 0, false);
@@ -165,7 +178,10 @@ impl Restore<'_> {
             if partition.end < end.source {
                 return Err(LATER_STATE);
             }
-            if claim.written[number] < end.target {
+            if is_renewed {
+                partition.select(end.source, end.source, false);
+                claim.renewed.push((number, end.target));
+            } else if claim.written[number] < end.target {
                 partition.select(*start, end.source, false);
             } else {
                 let start = partition.start.min(end.source).max(*start);
@@ -190,8 +206,33 @@ impl Restore<'_> {
             if base > claim.written[number] {
                 return Err(EXPIRED);
             }
+            claim.earlier_count += base.abs_diff(old_base);
         }
         Ok(())
+    }
+
+    /// Returns an error for each partition that goes on after records which the backup lacks.
+    pub(super) fn find_holes(&self, states: &[Existing]) -> Vec<ToolError> {
+        let mut errors = Vec::new();
+        for (topic, state) in self.moment.topics.iter().zip(states) {
+            let Existing::Claimed(_, claim) = state else { continue };
+            for (partition, end) in topic.partitions.iter().zip(&claim.ends) {
+                let missing_end = partition.lost_end.max(partition.expired_end);
+                if missing_end <= end.source {
+                    continue;
+                }
+                let message = format!(
+                    "the target lacks records of {} between its offsets {} and {}: they were \
+                     deleted before a run saved them, or have expired from the backup",
+                    partition.tp,
+                    end.source,
+                    missing_end - 1
+                );
+                let hint = "it gets the later records; run the backup and the restore more often";
+                errors.push(ToolError::new(ToolErrorKind::SourceGap, message).hint(hint));
+            }
+        }
+        errors
     }
 
     /// Returns the moment of an unfinished restore whose `--until` had this text.
@@ -248,6 +289,8 @@ impl Restore<'_> {
         ends: Vec<i64>,
     ) -> Claim {
         let saved = &self.moment.topics[index];
+        let earlier_count = earlier.as_ref().map_or(0, |earlier| earlier.earlier_count);
+        let renewed_at = earlier.as_ref().map(|it| it.renewed_at.clone()).unwrap_or_default();
         let (token, mut bases, written) = match earlier {
             Some(earlier) => (earlier.token, earlier.bases, earlier.written),
             None => (format!("{:016x}", fastrand::u64(..)), ends, Vec::new()),
@@ -268,6 +311,9 @@ impl Restore<'_> {
             starts: saved.partitions.iter().map(|partition| partition.start).collect(),
             ends: saved.partitions.iter().zip(&bases).map(end).collect(),
             bases,
+            earlier_count,
+            renewed_at,
+            renewed: Vec::new(),
             has_damage: saved.has_damage(),
             configs: self.wanted_configs(saved),
             written,
@@ -311,6 +357,13 @@ impl Claim {
         let is_valid =
             claim.ends.len() <= claim.starts.len() && claim.starts.len() <= claim.bases.len();
         (is_valid && claim.topic_id == topic.id.map(|id| id.to_string())).then_some(claim)
+    }
+
+    /// Makes the new series of a partition follow this offset of the target.
+    pub fn renew(&mut self, number: usize, target_end: i64) {
+        self.bases[number] = target_end;
+        self.written[number] = target_end;
+        self.renewed_at.insert(number, self.ends[number].source);
     }
 
     fn store(&self, name: &TopicName, progress: &mut Progress<'_>) -> Result<(), ToolError> {

@@ -76,7 +76,11 @@ impl Restore<'_> {
                 let count =
                     contents.and_then(|it| it.counts_before.get(source)).copied().unwrap_or(0);
                 let key = format!("restore:group:{}:{partition}:{group}", target.tp.topic);
-                let translated = target.base.saturating_add_unsigned(count);
+                let renewed_at = claims[target.topic_index].renewed_at.get(&target.index);
+                // The group stays where it is, instead of skipping records.
+                let is_unknown = renewed_at.is_some_and(|renewed_at| source < renewed_at);
+                let translated =
+                    if is_unknown { 0 } else { target.base.saturating_add_unsigned(count) };
                 let value = format!("{token} {translated}");
                 let stored = progress.entries.get(&key);
                 if stored == Some(&value) {

@@ -5,6 +5,7 @@
 //! offsets say how far it has come. The progress store says which topics are its own.
 
 mod claims;
+mod deleted_keys;
 mod group_configs;
 mod groups;
 mod records;
@@ -71,6 +72,8 @@ pub struct RestoreSummary {
     pub records: u64,
     /// Their uncompressed size.
     pub bytes: u64,
+    /// The number of records that earlier runs have written to these topics.
+    pub earlier_records: u64,
     /// The number of groups whose offsets it has set.
     pub groups: usize,
     /// One error for each topic that it has left out, and for each group whose offsets or configs it
@@ -144,7 +147,7 @@ impl<'a> Restore<'a> {
         (to, prefix, progress_topic): (Endpoint<'_>, &str, Option<&TopicName>),
         reporter: &dyn Reporter,
     ) -> Result<Option<i64>, ToolError> {
-        let store = store_of(&Directory::open(path)?, prefix, progress_topic);
+        let store = store_of(&Directory::open_or_recover(path)?.0, prefix, progress_topic);
         Restore::stored_until((to, &store.peek(to, reporter)?), text, is_selected)
     }
 
@@ -181,9 +184,11 @@ impl<'a> Restore<'a> {
         let entries = job.load_progress(self.params.replicas)?;
         let mut progress = Progress { job, entries };
 
-        let claims = self.find_claims(&progress.entries)?;
+        let mut states = self.find_claims(&progress.entries)?;
+        let holes = self.find_holes(&states);
         let new_ids = self.restore_schemas(&mut progress)?;
-        let claims = self.prepare_topics(claims)?;
+        self.delete_missing_keys(&mut states, &new_ids, &progress)?;
+        let claims = self.prepare_topics(states)?;
         let mut targets = self.store_claims(&claims, &mut progress)?;
         self.mark_restored(&targets, &mut progress)?;
         let totals = self.write_records(&mut targets, &new_ids, &mut progress, on_progress)?;
@@ -192,8 +197,11 @@ impl<'a> Restore<'a> {
             let error = ToolError::new(ToolErrorKind::Cancelled, message);
             return Err(error.hint("run the same command again to resume"));
         }
+        let selected: u64 = self.moment.topics.iter().map(MomentTopic::records_count).sum();
+        let earlier: u64 = claims.iter().map(|claim| claim.earlier_count).sum();
         let mut summary = RestoreSummary {
             records: totals.records,
+            earlier_records: (earlier + selected).saturating_sub(totals.records),
             bytes: totals.bytes,
             ..RestoreSummary::default()
         };
@@ -203,6 +211,13 @@ impl<'a> Restore<'a> {
             self.finish_claims(claims, &mut progress)?;
         }
         summary.errors.append(&mut self.left_out);
+        for hole in holes {
+            if self.params.allows_loss {
+                self.reporter.warn(&hole.message);
+            } else {
+                summary.errors.push(hole);
+            }
+        }
         progress.job.commit()?;
         progress.job.close()?;
         if self.params.progress_topic.is_some() {

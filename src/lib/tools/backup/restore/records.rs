@@ -2,17 +2,20 @@
 
 use std::borrow::Cow;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use super::claims::count_key;
 use super::{PartitionTarget, Progress, Restore, WRITING_KEY};
 use crate::client::{DeliveryReport, Fetched};
+use crate::protocol::records::{BatchBuilder, BatchOptions};
 use crate::records::record::{HeaderView, InputRecord, RecordView};
+use crate::records::time::now_ms;
 use crate::registry::archive::NewIds;
 use crate::registry::serdes::{IdTranslator, RecordPart};
 use crate::tools::admin::retention::RETENTION_MS;
+use crate::tools::backup::format::offset;
 use crate::tools::backup::schemas::registry_error;
 use crate::tools::backup::segment::{DataFiles, SegmentReader};
 use crate::tools::backup::selected::{Filter, MomentPartition};
@@ -77,6 +80,33 @@ impl<'a> Restore<'a> {
         progress.job.put(WRITING_KEY, None)?;
         progress.job.commit()?;
         Ok(writer.job.totals())
+    }
+
+    /// Deletes keys in the target of a partition of the topic with this index.
+    pub(super) fn write_tombstones(
+        &self,
+        index: usize,
+        source: &TopicPartition,
+        keys: &BTreeSet<Vec<u8>>,
+        progress: &Progress<'_>,
+    ) -> Result<(), ToolError> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let mut writer = self.new_writer(progress)?;
+        self.open_route(&mut writer, index)?;
+        for key in keys {
+            let mut builder = BatchBuilder::new(BatchOptions::default());
+            builder
+                .append(now_ms(), Some(key.as_slice()), None, &[])
+                .expect("the key fitted into a batch");
+            let batch = builder.finish();
+            let fetched = Fetched::of_batches(source.clone(), batch.into(), offset(0)..offset(1));
+            let route = writer.routes.writable(&source.topic).expect("the route is open");
+            write_fetched(&fetched, route, &mut writer.job, None)?;
+        }
+        writer.job.flush()?;
+        writer.routes.check()
     }
 
     fn new_writer(&self, progress: &Progress<'_>) -> Result<Writer<'a>, ToolError> {

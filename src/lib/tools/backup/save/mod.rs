@@ -77,7 +77,7 @@ pub struct Backup<'a> {
     committed: Option<State>,
     /// The losses of the incomplete runs at the end.
     unreported: Vec<String>,
-    /// The end of the last piece of each series whose file is missing or cut, and that problem.
+    /// The end of the last piece of each series whose file is missing or damaged, and that problem.
     missing: BTreeMap<SeriesKey, (i64, String)>,
     /// When [`Self::expire`] next has work.
     expiry_due_ms: i64,
@@ -103,6 +103,8 @@ struct Saver<'b, 'a> {
     loose_starts: BTreeSet<TopicPartition>,
     /// The partitions that this run reads from their start, and how many records it has found.
     fresh: BTreeMap<TopicPartition, u64>,
+    /// The records and bytes that it has added to the present series of each partition.
+    added: BTreeMap<TopicPartition, (u64, u64)>,
     /// The timestamp of the last batch that it has saved of each partition.
     last_times_ms: BTreeMap<TopicPartition, i64>,
     /// The pieces and gaps since the last commit.
@@ -170,6 +172,7 @@ impl<'a> Backup<'a> {
             held_back: BTreeSet::new(),
             loose_starts: BTreeSet::new(),
             fresh: BTreeMap::new(),
+            added: BTreeMap::new(),
             last_times_ms: BTreeMap::new(),
             segments,
             gaps: BTreeMap::new(),
@@ -238,7 +241,7 @@ impl<'a> Backup<'a> {
             if run.is_complete {
                 self.unreported.clear();
             }
-            let checks = Vec::from_iter(run.data.iter().map(|file| directory.check_size(file)));
+            let checks = Vec::from_iter(run.data.iter().map(|file| directory.check_file(file)));
             for (topic, partitions) in &run.pieces {
                 for SavedPieces { partition, series, pieces, .. } in partitions {
                     for piece in pieces {

@@ -163,6 +163,9 @@ impl Saver<'_, '_> {
 
     /// Starts a new series. The earlier moments keep the old one.
     fn restart(&mut self, tp: &TopicPartition) {
+        let (records_count, bytes_len) = self.added.remove(tp).unwrap_or_default();
+        self.summary.records -= records_count;
+        self.summary.bytes -= bytes_len;
         self.fresh.insert(tp.clone(), 0);
         let saved = self.partition(tp);
         saved.series = now_ms().max(saved.series + 1);
@@ -240,6 +243,9 @@ impl Saver<'_, '_> {
         if let Some(count) = self.fresh.get_mut(tp) {
             *count += records_count;
         }
+        let added = self.added.entry(tp.clone()).or_default();
+        added.0 += records_count;
+        added.1 += bytes_len;
         self.summary.records += records_count;
         self.summary.bytes += bytes_len;
         if let Some(status) = self.backup.reporter.status() {
@@ -307,6 +313,7 @@ impl Saver<'_, '_> {
         // No saved key can outlive its deletion.
         saved.may_lack_tombstones &= !is_unsaved;
         if !is_first && !is_harmless {
+            saved.lost_end = end.get();
             let last = end.get() - 1;
             let loss =
                 format!("{tp}: offsets {start} to {last} were deleted before they were saved");

@@ -140,8 +140,10 @@ impl Saver<'_, '_> {
     }
 
     fn end_generation(&mut self, key: &TopicKey, event: &str) {
-        let time = format_time(self.manifest().time_ms);
+        let last_ms = self.manifest().time_ms;
         let topic = self.state.topics.get_mut(key).expect("the key is from the state");
+        let read_ms = topic.partitions.iter().filter_map(|it| it.unread_since_ms).min();
+        let time = format_time(read_ms.filter(|ms| *ms > 0).unwrap_or(last_ms));
         if !std::mem::replace(&mut topic.is_deleted, true) {
             self.backup.reporter.warn(&format!(
                 "topic '{0}' was {event}; to get its earlier records, restore with: -t {0} --until {time}",
