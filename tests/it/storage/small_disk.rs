@@ -89,7 +89,7 @@ const KEEP_RECORDS: [&str; 4] =
 #[cfg_attr(feature = "portable", ignore = "needs Linux's own calls")]
 fn node_starts_on_a_full_disk_after_a_power_loss_a_kill_and_a_stop() {
     const PARTITIONS_COUNT: i32 = 20;
-    let Some(disk) = SmallDisk::mount(384) else { return };
+    let Some(disk) = SmallDisk::mount(512) else { return };
     let data = disk.data_dir();
     let mut node = Node::open(&data, &KEEP_RECORDS);
     ok(&node, &["topic", "create", "large"], b"");
@@ -98,7 +98,7 @@ fn node_starts_on_a_full_disk_after_a_power_loss_a_kill_and_a_stop() {
     for _ in 0..10 {
         assert_eq!(produce(&mut raw, "large", 0, 900_000), ErrorCode::None);
     }
-    // More than the node's reserve, but less than the 3 MiB after which the journal is flushed.
+    // More than the node's reserve, but less than the 4 MiB after which the journal is flushed.
     for i in 0..300 {
         assert_eq!(produce(&mut raw, "t", i % PARTITIONS_COUNT, 10_000), ErrorCode::None);
     }

@@ -269,11 +269,9 @@ impl Journal {
         let partitions_count = active.partitions.len().max(frame.partitions.len());
         let reserved = (partitions_count * self.block_bytes) as u64;
         let reserved = reserved.clamp(RESERVED_BYTES_MIN, GROWTH_BYTES_MAX);
-        active.allocate(
-            &self.dir,
-            active.end + bytes_len,
-            if has_records { reserved } else { 0 },
-        )?;
+        let reserved = if has_records { reserved } else { 0 };
+        let planned_len = self.file_bytes_max.next_multiple_of(self.block_bytes as u64);
+        active.allocate(&self.dir, active.end + bytes_len, reserved, planned_len)?;
         if frame.has_new_directory {
             sync_dir(&self.dir)?;
         }
@@ -309,14 +307,22 @@ impl Journal {
 }
 
 impl JournalFile {
-    /// Makes sure that the file has its blocks up to `reserved` bytes after `end`.
-    fn allocate(&mut self, dir: &Path, end: u64, reserved: u64) -> io::Result<()> {
+    /// Makes sure that the file has its blocks up to `reserved` bytes after `end`. It grows in
+    /// steps, but gets no space for frames past `planned_len`.
+    fn allocate(
+        &mut self,
+        dir: &Path,
+        end: u64,
+        reserved: u64,
+        planned_len: u64,
+    ) -> io::Result<()> {
         if end + reserved <= self.allocated {
             return Ok(());
         }
         host::disk::check_space()?;
         let from = self.allocated.max(end);
-        let to = end + reserved + end.clamp(RESERVED_BYTES_MIN, GROWTH_BYTES_MAX);
+        let growth = end.clamp(RESERVED_BYTES_MIN, GROWTH_BYTES_MAX);
+        let to = end + growth.min(planned_len.saturating_sub(end)) + reserved;
         let zeros = AlignedBuffer::zeroed(usize::try_from(to - from).map_err(io::Error::other)?);
         // A truncation adds no records, and must not fail for lack of this space.
         if reserved > 0 {
