@@ -67,13 +67,14 @@ fn input(value: &[u8]) -> JqInput<'_> {
 }
 
 #[test]
-fn a_search_for_a_part_has_the_results_and_the_errors_of_the_parser() {
+fn a_search_for_a_part_selects_what_the_parser_selects() {
     let mut rng = Rng::with_seed(1);
     for code in [
         r#".value.a | contains("x")"#,
         r#".value.a.b | startswith("x")"#,
         r#".value.b | endswith("\"q\"\n/")"#,
         r#"select((.value.b | contains("é")) and .value.a + 1 > 0)"#,
+        r#".value.a == "y" or (.value.b | contains("x"))"#,
     ] {
         let [searching, parsing] = [code, &format!("first({code})")].map(filter);
         let prefilter = searching.compiled.prefilter.as_ref().expect("a prefilter");
@@ -82,15 +83,24 @@ fn a_search_for_a_part_has_the_results_and_the_errors_of_the_parser() {
         for _ in 0..5000 {
             let mut json = object(&mut rng, 0).into_bytes();
             let at = rng.usize(..json.len());
-            match rng.u8(..8) {
+            let damage = rng.u8(..8);
+            let is_truncated = damage == 0;
+            match damage {
                 0 => json.truncate(at),
                 1 => json[at] = b"\xff\",:{}[]N"[rng.usize(..9)],
                 _ => {}
             }
             let expected = parsing.selects(&input(&json));
             let found = searching.selects(&input(&json));
-            assert_eq!(found, expected, "{code} on {}", json.escape_ascii());
-            rejected_count += usize::from(prefilter.rejects(&json));
+            let shown = json.escape_ascii();
+            if prefilter.rejects(&json) {
+                rejected_count += 1;
+                assert_eq!(found, Ok(false), "{code} on {shown}");
+                assert_ne!(expected, Ok(true), "{code} on {shown}");
+                assert!(!is_truncated && str::from_utf8(&json).is_ok(), "{code} on {shown}");
+            } else {
+                assert_eq!(found, expected, "{code} on {shown}");
+            }
         }
         assert!(rejected_count > 10, "{code}: {rejected_count}");
     }
