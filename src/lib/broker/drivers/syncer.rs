@@ -31,7 +31,9 @@ const FRAME_BYTES_MAX: usize = 4 << 20;
 const INLINE_BYTES_MAX: usize = 32 << 10;
 const INLINE_AFTER_ROUNDS: u32 = 8;
 const INLINE_TIME_MAX: Duration = Duration::from_millis(1);
-/// A round gathers for at most the time of the last commit, and at most this long.
+/// A round gathers for at most one part in this many of the last commit's time. With a longer wait,
+/// two rounds are faster, because the disk then works while the requests are handled.
+const GATHERING_PARTS: u32 = 4;
 const GATHERING_TIME_MAX: Duration = Duration::from_millis(1);
 /// After a miss, at most this many rounds start without gathering.
 const SKIPPED_ROUNDS_MAX: u32 = 1024;
@@ -138,7 +140,7 @@ impl Syncer {
                 && !committed.was_serial
                 && !host::is_simulated()
             {
-                let timeout = queue.last_commit_time().min(GATHERING_TIME_MAX);
+                let timeout = (queue.last_commit_time() / GATHERING_PARTS).min(GATHERING_TIME_MAX);
                 gathering.attempt(|| queue.gather(count, timeout));
             }
             if queue.is_empty() {
