@@ -159,6 +159,8 @@ impl Responder {
             }
         }
         out.has_records = copied_len > 0 || !slices.is_empty();
+        // Growing in steps would copy the records again. The extra part is for the other fields.
+        out.writer.bytes.reserve(copied_len + copied_len / 8);
         self.send_unthrottled(cx, &response, &slices, out)
     }
 
