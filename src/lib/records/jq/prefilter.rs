@@ -8,7 +8,7 @@ use memchr::memmem::Finder;
 
 use super::expr::{Computation, Expr, Kind, Literal};
 use crate::records::json;
-use crate::records::swar::splat;
+use crate::schema::swar::splat;
 
 /// With more texts to search for, parsing is faster.
 const LITERALS_MAX: usize = 4;
