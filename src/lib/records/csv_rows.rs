@@ -181,12 +181,8 @@ impl CsvCells {
     /// Appends one cell.
     pub(super) fn write(self, out: &mut Vec<u8>, cell: &[u8]) {
         // Some locales split rows at semicolons, and tabs are a common import setting.
-        let is_special = |byte: u8| {
-            let is_separator = (byte == b',') | (byte == b';') | (byte == b'\t');
-            is_separator | (byte == b'"') | (byte == b'\n') | (byte == b'\r')
-        };
-        // Without an early exit, the compiler uses vector instructions.
-        let has_special = cell.iter().fold(false, |any, byte| any | is_special(*byte));
+        let has_special = memchr::memchr3(b'"', b',', b';', cell).is_some()
+            || memchr::memchr3(b'\t', b'\n', b'\r', cell).is_some();
         // PostgreSQL ends its input at an unquoted `\.`.
         let needs_quotes = has_special || self == CsvCells::Exact && matches!(cell, b"" | b"\\.");
         if needs_quotes {
