@@ -867,7 +867,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__backup)
-            opts="-t -r -b -X -F -q -v -h --topic --regex --exclude --groups --without --follow --interval --timeout --registry --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -b -X -F -q -v -h --topic --regex --exclude --groups --without --keep --follow --interval --timeout --registry --http --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -891,6 +891,10 @@ _klog() {
                     ;;
                 --without)
                     COMPREPLY=($(compgen -W "users acls quotas group-configs schemas" -- "${cur}"))
+                    return 0
+                    ;;
+                --keep)
+                    COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
                 --interval)
@@ -6935,7 +6939,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__restore)
-            opts="-t -r -c -y -b -X -F -q -v -h --until --topic --regex --exclude --groups --prefix --include-deleted --with --replicas --config --keep-schema-ids --allow-loss --progress-topic --dry-run --yes --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-t -r -c -y -b -X -F -q -v -h --until --topic --regex --exclude --groups --prefix --offsets-only --include-deleted --with --replicas --config --keep-schema-ids --allow-loss --progress-topic --dry-run --yes --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

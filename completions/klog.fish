@@ -677,7 +677,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l drain -d 'Move all replicas off these brokers, e.g. 3 or 3,4' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l drain -d 'Cordon and empty these brokers, e.g. 3 or 3,4' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l throttle -d 'Copy at most this per second and broker, e.g. 50MB' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l concurrency -d 'Copy this many partitions at a time [default: 10]' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1824,7 +1824,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l keep-acls -d 'Keep the ACLs that name the users'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l keep-acls -d 'Keep the allow ACLs that name the users'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
@@ -1939,7 +1939,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s t -l topic -d 'Topic name or \'PREFIX*\' (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s g -l group -d 'Consumer group ID or \'PREFIX*\' (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l txn-id -d 'Transactional ID or \'PREFIX*\' (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l from -d 'Client IP address [default: any]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l from -d 'Client IP address or CIDR subnet [default: any]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1959,7 +1959,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s t -l topic -d 'Topic name or \'PREFIX*\' (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s g -l group -d 'Consumer group ID or \'PREFIX*\' (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l txn-id -d 'Transactional ID or \'PREFIX*\' (repeatable)' -r
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l from -d 'Client IP address [default: any]' -r
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l from -d 'Client IP address or CIDR subnet [default: any]' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s b -l brokers -d 'Bootstrap brokers' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s F -l properties -d 'Read brokers and client properties from a file' -r
@@ -1997,7 +1997,7 @@ complete -c klog -n "__fish_klog_using_subcommand export" -l no-headers -d 'Omit
 complete -c klog -n "__fish_klog_using_subcommand export" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand export" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand export" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klog -n "__fish_klog_using_subcommand apply" -s f -l file -d 'YAML file or directory, or - for stdin (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand apply" -s f -l file -d 'YAML or JSON file, directory, or - (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand apply" -l prune -d 'Delete what is not in the files' -r
 complete -c klog -n "__fish_klog_using_subcommand apply" -l without -d 'Leave out these kinds, separated by commas' -r -f -a "topics\t''
 users\t''
@@ -2086,6 +2086,7 @@ acls\t''
 quotas\t''
 group-configs\t''
 schemas\t''"
+complete -c klog -n "__fish_klog_using_subcommand backup" -l keep -d 'Delete what no moment of this period needs' -r
 complete -c klog -n "__fish_klog_using_subcommand backup" -l interval -d 'The interval of --follow [default: 1m]' -r
 complete -c klog -n "__fish_klog_using_subcommand backup" -l timeout -d 'Wait for open transactions [default: 30s]' -r
 complete -c klog -n "__fish_klog_using_subcommand backup" -l registry -d 'Schema registry' -r
@@ -2124,9 +2125,10 @@ complete -c klog -n "__fish_klog_using_subcommand restore" -l proxy -d 'Connect 
 complete -c klog -n "__fish_klog_using_subcommand restore" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand restore" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand restore" -s r -l regex -d 'Treat topic names as regular expressions'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l offsets-only -d 'Only set the groups back to their saved offsets'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l include-deleted -d 'Also restore deleted topics and records'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l keep-schema-ids -d 'Restore no schemas, and change no schema ids'
-complete -c klog -n "__fish_klog_using_subcommand restore" -l allow-loss -d 'Restore even if a topic would lose records'
+complete -c klog -n "__fish_klog_using_subcommand restore" -l allow-loss -d 'Restore what exists, even if records are lost'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l dry-run -d 'Verify and list the backup, without a cluster'
 complete -c klog -n "__fish_klog_using_subcommand restore" -s y -l yes -d 'Do not ask before ACLs take access away'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l json -d 'Print results and errors as JSON'
