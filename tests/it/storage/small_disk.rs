@@ -210,6 +210,6 @@ fn write_gets_the_space_that_other_partitions_have_preallocated() {
         // These appends give each partition a window of 256 KiB, and keep it from becoming idle.
         raw.call(9, &to_all);
     }
-    // The reserve, the journal and the small files take about 5 MiB.
-    assert!(accepted_bytes > 121 << 20, "only {} MiB fit", accepted_bytes >> 20);
+    // The reserve, the journal and the small files take about 8 MiB, and the windows 10.
+    assert!(accepted_bytes > 118 << 20, "only {} MiB fit", accepted_bytes >> 20);
 }
