@@ -75,7 +75,7 @@ fn following_notices_a_silent_leader_between_runs() {
     let address = started.split_once("http://").unwrap().1.trim_end_matches("/metrics");
     expect(address, (200, ""), &["records_out_total 1", "lag_records 0"]);
     scene.ok("a cluster fault add --api ListOffsets --delay 30s");
-    expect(address, (503, "has not responded"), &[]);
+    expect(address, (503, "does not report its end offset"), &[]);
 }
 
 #[test]

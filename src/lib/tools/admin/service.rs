@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 
 use super::lag_age::LagAges;
-use crate::client::{Client, Isolation, OffsetSpec};
+use crate::client::{Client, ClientError, Isolation, OffsetSpec};
 use crate::net::monitor::{self, Monitored, Page};
 use crate::os::Acceptor;
+use crate::tools::offsets::is_unknown_topic;
 use crate::tools::read::source::Ranges;
 use crate::tools::status::Reading;
 use crate::tools::{Lag, Side, Status};
@@ -29,7 +30,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(60);
 struct Service {
     status: &'static Status,
     stall: Mutex<StallDetector>,
-    /// Whether the last measurement for a tool that runs at intervals has timed out. The tool itself
+    /// Whether the last measurement for a tool that runs at intervals has failed. The tool itself
     /// notices that only in its next run.
     is_unanswered: AtomicBool,
 }
@@ -73,9 +74,13 @@ impl Service {
             if let Some(client) = reading.client.take() {
                 let measuring = measure_lag(&client, &mut reading, &mut ages);
                 let measured = tokio::time::timeout(SAMPLE_TIMEOUT, Box::pin(measuring)).await;
-                self.is_unanswered
-                    .store(reading.is_periodic && measured.is_err(), Ordering::Relaxed);
-                lag = measured.ok().flatten();
+                let has_failed = match &measured {
+                    Ok(Ok(_)) => false,
+                    Ok(Err(error)) => !is_unknown_topic(error),
+                    Err(_) => true,
+                };
+                self.is_unanswered.store(reading.is_periodic && has_failed, Ordering::Relaxed);
+                lag = measured.ok().and_then(Result::ok).flatten();
                 status.set_lag(lag.filter(|_| reading.is_complete));
             }
             let progress = (status.records_out.get() + status.bad_records.get(), reading.positions);
@@ -105,9 +110,9 @@ impl Service {
         }
         let stalled =
             self.stall.lock().unwrap_or_else(PoisonError::into_inner).stalled_for(Instant::now());
-        let unanswered = self.is_unanswered.load(Ordering::Relaxed).then(|| {
-            format!("cannot read: a leader has not responded for {} s", SAMPLE_TIMEOUT.as_secs())
-        });
+        let is_unanswered = self.is_unanswered.load(Ordering::Relaxed);
+        let unanswered = is_unanswered
+            .then(|| "cannot read: a leader does not report its end offset".to_owned());
         self.outage().or_else(|| self.status.failure()).or(unanswered).or(stalled.map(|time| {
             format!("stalled: records are waiting, and none was finished for {} s", time.as_secs())
         }))
@@ -185,11 +190,15 @@ impl StallDetector {
 }
 
 /// Returns `None` unless the end of every partition is known.
-async fn measure_lag(client: &Client, reading: &mut Reading, ages: &mut LagAges) -> Option<Lag> {
+async fn measure_lag(
+    client: &Client,
+    reading: &mut Reading,
+    ages: &mut LagAges,
+) -> Result<Option<Lag>, ClientError> {
     let admin = client.admin();
     let mut known_lags = BTreeMap::new();
     if let Some(group) = &reading.share_group {
-        for (tp, offset) in admin.share_group_offsets(group).await.ok()? {
+        for (tp, offset) in admin.share_group_offsets(group).await? {
             known_lags.extend(offset.lag.map(|lag| (tp.clone(), lag)));
             reading.positions.extend(offset.start.map(|start| (tp, start)));
         }
@@ -200,19 +209,20 @@ async fn measure_lag(client: &Client, reading: &mut Reading, ages: &mut LagAges)
     } else {
         client.config().consumer.isolation
     };
-    let ends = admin.list_offsets(&Vec::from_iter(request), isolation).await.ok()?;
+    let ends = admin.list_offsets(&Vec::from_iter(request), isolation).await?;
 
     let mut unread = Ranges::new();
     let mut lag = 0;
     for (tp, listed) in ends {
-        let start = *reading.positions.get(&tp)?;
-        let end = listed.ok()?.offset?;
+        let Some((&start, end)) = reading.positions.get(&tp).zip(listed?.offset) else {
+            return Ok(None);
+        };
         if start < end {
             lag += known_lags.get(&tp).copied().unwrap_or((end - start).get());
             unread.insert(tp, start..end);
         }
     }
-    Some(Lag { records: lag.unsigned_abs(), age_ms: ages.oldest(client, unread).await })
+    Ok(Some(Lag { records: lag.unsigned_abs(), age_ms: ages.oldest(client, unread).await }))
 }
 
 #[cfg(test)]
