@@ -45,7 +45,7 @@ enum StoredOutcome {
     Unmapped(Box<PipelineError>),
 }
 
-/// Its parts are ranges of the lists in [`PreparedRecords`].
+/// A prepared record, whose fields are ranges of the lists in [`PreparedRecords`].
 struct StoredRecord {
     key: Option<Range<usize>>,
     value: Option<Range<usize>>,
@@ -56,7 +56,7 @@ struct StoredRecord {
     partition: Option<PartitionIndex>,
 }
 
-/// What other threads have done for one input. The default is nothing.
+/// The results of the parallel stage for one input. Empty by default.
 #[derive(Clone, Copy, Default)]
 pub struct Ahead<'p> {
     pub read_at_ms: Option<i64>,
