@@ -69,6 +69,8 @@ pub mod k78_share_fetch;
 pub mod k79_share_acknowledge;
 pub mod k80_add_raft_voter;
 pub mod k81_remove_raft_voter;
+pub mod k88_streams_group_heartbeat;
+pub mod k89_streams_group_describe;
 pub mod k90_describe_share_group_offsets;
 pub mod k91_alter_share_group_offsets;
 pub mod k92_delete_share_group_offsets;
@@ -103,7 +105,7 @@ pub trait Request: Wire + Default + 'static {
 }
 
 /// Declares all APIs. A row is `KEY Name module Request Response FIRST..=LAST flexible FROM;`, with
-/// the versions that Kafka 4.3 decodes. A trailing `beyond` names the module's implementation of
+/// the versions that Kafka 4.4 decodes. A trailing `beyond` names the module's implementation of
 /// [`Request::unsupported_feature`].
 ///
 /// `inside` lists klog's inter-broker APIs. Each has a single, flexible version.
@@ -292,6 +294,8 @@ apis! {
     79 ShareAcknowledge k79_share_acknowledge ShareAcknowledgeRequest ShareAcknowledgeResponse 1..=2 flexible 0 beyond;
     80 AddRaftVoter k80_add_raft_voter AddRaftVoterRequest AddRaftVoterResponse 0..=1 flexible 0;
     81 RemoveRaftVoter k81_remove_raft_voter RemoveRaftVoterRequest RemoveRaftVoterResponse 0..=0 flexible 0;
+    88 StreamsGroupHeartbeat k88_streams_group_heartbeat StreamsGroupHeartbeatRequest StreamsGroupHeartbeatResponse 0..=1 flexible 0;
+    89 StreamsGroupDescribe k89_streams_group_describe StreamsGroupDescribeRequest StreamsGroupDescribeResponse 0..=1 flexible 0;
     90 DescribeShareGroupOffsets k90_describe_share_group_offsets DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse 0..=1 flexible 0;
     91 AlterShareGroupOffsets k91_alter_share_group_offsets AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse 0..=0 flexible 0;
     92 DeleteShareGroupOffsets k92_delete_share_group_offsets DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse 0..=0 flexible 0;
