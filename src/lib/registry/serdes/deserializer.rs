@@ -37,7 +37,7 @@ impl Decoding {
     /// Parses a name or a pack string.
     pub fn parse(text: &str) -> Result<Decoding, SerdeError> {
         const EXPECTED: &str = "auto, avro, protobuf, json-schema, int32, int64, double, uuid, \
-             raw or a pack string such as '>q'";
+             window, session, raw or a pack string such as '>q'";
         let unknown =
             || SerdeError::Schema(format!("unknown deserializer '{text}': expected {EXPECTED}"));
         Ok(match text {
@@ -75,6 +75,9 @@ enum Layout {
 }
 
 impl Decoded {
+    /// JSON that no schema describes.
+    pub const JSON: Decoded = Decoded { schema: None, is_json: true, layout: Layout::Primitive };
+
     /// Returns whether a schema describes the data.
     pub fn has_schema(&self) -> bool {
         self.layout != Layout::Primitive
