@@ -171,7 +171,8 @@ fn write_embedded(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>, embedded:
     }
 }
 
-fn write_field(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>) {
+/// Appends a member whose value is a string, or base64 if it is not UTF-8.
+pub(crate) fn write_field(out: &mut Vec<u8>, name: &str, bytes: Option<&[u8]>) {
     out.push(b'"');
     out.extend_from_slice(name.as_bytes());
     match bytes.map(|bytes| (std::str::from_utf8(bytes), bytes)) {

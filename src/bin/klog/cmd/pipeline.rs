@@ -7,7 +7,7 @@ use klog::internal::records::filter::RecordFilter;
 use klog::internal::registry::serdes::{Decoding, FileSelector};
 use klog::internal::schema::SchemaType;
 use klog::internal::tools::read::pipeline::{
-    Decodings, Expression, KeyFilter, Need, OnError, Pipeline, Progress, Sample, Selection,
+    Decodings, Expression, KeyFilter, Need, OnError, Pipeline, Progress, Sample, Selection, Window,
 };
 use klog::internal::tools::read::survey;
 use klog::types::TopicName;
@@ -26,6 +26,7 @@ const PARTITIONERS: &[(&str, Partitioner)] = &[
     ("consistent_random", Partitioner::ConsistentRandom),
     ("fnv1a", Partitioner::Fnv1a),
 ];
+const INNER_KEY_HINT: &str = "name the type of the inner key after a colon: -s key=window:int64";
 
 #[derive(Clone, Default, clap::Args)]
 pub struct PipelineArgs {
@@ -40,6 +41,7 @@ pub struct PipelineArgs {
     /// Only records with exactly this key
     ///
     /// The key is compared as it is decoded. An integer also finds a binary int16, int32 or int64.
+    /// With -s key=window or key=session, the inner key finds all of its windows.
     /// All partitions are searched, unless --partitioner is given.
     #[arg(long, allow_negative_numbers = true)]
     pub key: Option<String>,
@@ -94,6 +96,13 @@ impl PipelineArgs {
         let key = match (&self.key, self.partitioner) {
             (None, _) => None,
             (Some(key), None) => Some(KeyFilter::new(key)),
+            (Some(_), Some(_)) if decodings.key_window.is_some() => {
+                let message = "cannot use --partitioner for windowed keys: Kafka Streams may place \
+                     them by the inner key, by the whole key or by their task";
+                return Err(
+                    Failure::usage(message).hint("omit --partitioner to search all partitions")
+                );
+            }
             (Some(key), Some(partitioner)) => {
                 Some(KeyFilter::partitioned(key, partitioner, decodings.key.as_ref())?)
             }
@@ -194,7 +203,26 @@ fn parse_decodings(arguments: &[String], proto_path: &[PathBuf]) -> Result<Decod
     let mut decodings = Decodings::default();
     let mut both = None;
     for argument in arguments {
+        let conflict = || Failure::usage(format!("-s {argument} conflicts with an earlier -s"));
+        // Only keys have windows, so `key=` is optional.
+        let key_name = argument.strip_prefix("key=").unwrap_or(argument);
+        if let Some((window, inner)) = Window::parse(key_name) {
+            if decodings.key.is_some() || decodings.key_window.is_some() {
+                return Err(conflict().hint(INNER_KEY_HINT));
+            }
+            decodings.key_window = Some(window);
+            decodings.key = inner.map(|name| parse_decoding(name, proto_path)).transpose()?;
+            continue;
+        }
+
         let (slot, name) = match argument.split_once('=') {
+            Some(("key", _)) if decodings.key_window.is_some() => {
+                return Err(conflict().hint(INNER_KEY_HINT));
+            }
+            Some(("value", name)) if Window::parse(name).is_some() => {
+                let message = format!("invalid -s '{argument}': only keys have windows");
+                return Err(Failure::usage(message).hint(format!("use -s key={name}")));
+            }
             Some(("key", name)) => (&mut decodings.key, name),
             Some(("value", name)) => (&mut decodings.value, name),
             Some(("headers", "auto")) => {
@@ -207,27 +235,30 @@ fn parse_decodings(arguments: &[String], proto_path: &[PathBuf]) -> Result<Decod
             }
             _ => (&mut both, argument.as_str()),
         };
-        let decoding = match FileSelector::parse(name, proto_path) {
-            Some(file) => Decoding::Local(file.load()?),
-            None => Decoding::parse(name).map_err(|error| {
-                Failure::usage(error.to_string())
-                    .hint("a schema file must end in .avsc, .proto or .json, or start with ./")
-            })?,
-        };
-        let earlier = slot.replace(decoding);
+        let earlier = slot.replace(parse_decoding(name, proto_path)?);
         if earlier.is_some() {
-            return Err(Failure::usage(format!("-s {argument} conflicts with an earlier -s"))
-                .hint("use -s key=TYPE -s value=TYPE"));
+            return Err(conflict().hint("use -s key=TYPE -s value=TYPE"));
         }
     }
 
     // Topics with a value schema often have plain keys.
     let key = match &both {
+        _ if decodings.key_window.is_some() => None,
         Some(Decoding::Auto | Decoding::Registered(_)) => Some(Decoding::Auto),
         Some(Decoding::Raw | Decoding::Primitive(_)) => both.clone(),
         Some(Decoding::Local(_)) | None => None,
     };
     Ok(Decodings { key: decodings.key.or(key), value: decodings.value.or(both), ..decodings })
+}
+
+fn parse_decoding(name: &str, proto_path: &[PathBuf]) -> Result<Decoding, Failure> {
+    if let Some(file) = FileSelector::parse(name, proto_path) {
+        return Ok(Decoding::Local(file.load()?));
+    }
+    Decoding::parse(name).map_err(|error| {
+        Failure::usage(error.to_string())
+            .hint("a schema file must end in .avsc, .proto or .json, or start with ./")
+    })
 }
 
 /// Parses `header:NAME=TYPE`.

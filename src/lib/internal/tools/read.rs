@@ -10,7 +10,7 @@ pub mod pipeline {
     pub use crate::tools::read::pipeline::{
         Decodings, Expression, KeyFilter, Map, Need, Needs, Nesting, OnError, Pipeline,
         PipelineError, PipelineErrorKind, Presentation, Problem, ProblemKind, Progress, Sample,
-        Selected, Selection, Survey, Worker,
+        Selected, Selection, Survey, Window, Worker,
     };
 }
 

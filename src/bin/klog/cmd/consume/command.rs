@@ -19,7 +19,10 @@ pub fn command() -> Subcommand {
              int64        a big-endian number; also int16, int32, float, double\n\
              uuid         a UUID, as text or 16 bytes\n\
              PACK         a kcat pack string such as '>q', of < > b B h H i I q Q c s $\n\
-             raw          no decoding\n\nauto, avro and an Avro FILE also read a value that is a \
+             window       a time-windowed key of Kafka Streams; also session, and window-store for a \
+             window store's changelog\n\
+             raw          no decoding\n\nA windowed key becomes JSON with its inner key and its times \
+             in milliseconds. -s key=window:TYPE names the type of the inner key.\n\nauto, avro and an Avro FILE also read a value that is a \
              whole Avro container. \
              -s header:NAME=TYPE decodes a header as a number, a UUID \
              or with a pack string. -s headers=auto prints the binary partitions, offsets and \

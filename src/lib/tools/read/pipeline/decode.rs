@@ -3,6 +3,7 @@
 use super::Pipeline;
 use super::error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind, at};
 use super::needs::{Need, Needs};
+use super::window::{EditedKey, Window};
 use crate::client::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::records::binary_headers::binary_number;
 use crate::records::internal::DecodedRecord;
@@ -13,7 +14,8 @@ use crate::registry::serdes::{
     Decoded, Decoding, Deserializer, RecordPart, SerdeError, has_schema_id,
 };
 use crate::schema::{
-    AnomalyKind, Declaration, DecodeOptions, Fields, Schema, SchemaType, may_have_marks,
+    AnomalyKind, Declaration, DecodeOptions, Fields, Scalars, Schema, SchemaType, may_have_marks,
+    unmark,
 };
 
 /// The deserializers of a pipeline.
@@ -24,6 +26,8 @@ pub struct Decodings {
     pub key: Option<Decoding>,
     /// The same for values.
     pub value: Option<Decoding>,
+    /// Set if keys are windowed. `key` then applies to the inner key.
+    pub key_window: Option<Window>,
     /// The deserializers of the headers with these names.
     pub headers: Vec<(String, Decoding)>,
     /// Whether the binary numbers in well-known headers become decimal.
@@ -55,10 +59,13 @@ impl Decodings {
 
     /// Returns the deserializer and the effective need of each part that `needs` has decoded.
     pub fn in_use(&self, needs: Needs) -> impl Iterator<Item = (Option<&Decoding>, Need)> {
-        let parts = [(self.key.as_ref(), needs.key), (self.value.as_ref(), needs.value)];
+        let parts = [
+            (self.key.as_ref(), self.key_window, needs.key),
+            (self.value.as_ref(), None, needs.value),
+        ];
         parts
             .into_iter()
-            .map(|(decoding, need)| (decoding, Choice::of(decoding).adjust(need)))
+            .map(|(decoding, window, need)| (decoding, Choice::of(decoding, window).adjust(need)))
             .filter(|(_, need)| *need != Need::Unused)
     }
 
@@ -82,8 +89,9 @@ enum Choice {
 }
 
 impl Choice {
-    fn of(decoding: Option<&Decoding>) -> Choice {
+    fn of(decoding: Option<&Decoding>, window: Option<Window>) -> Choice {
         match decoding {
+            _ if window.is_some() => Choice::Explicit,
             None => Choice::Automatic,
             Some(Decoding::Raw) => Choice::Raw,
             Some(_) => Choice::Explicit,
@@ -136,11 +144,16 @@ pub(super) struct Policy {
 pub(super) struct PartDecoder {
     pub part: RecordPart,
     choice: Choice,
-    pub deserializer: Deserializer,
+    deserializer: Deserializer,
     buffer: Vec<u8>,
     state: State,
     /// Whether `buffer` may lack fields.
     is_partial: bool,
+    window: Option<Window>,
+    /// The inner key of a decoded windowed key, as text or as it is stored.
+    inner_buffer: Vec<u8>,
+    /// How `inner_buffer` was decoded.
+    inner: Option<Decoded>,
 }
 
 #[derive(Debug)]
@@ -155,9 +168,9 @@ enum State {
 impl Decoder {
     pub fn new(pipeline: &Pipeline) -> Decoder {
         let Pipeline { decodings, on_error, map, output, value_schema, .. } = pipeline;
-        let part_decoder = |part, decoding: &Option<Decoding>| PartDecoder {
+        let part_decoder = |part, decoding: &Option<Decoding>, window| PartDecoder {
             part,
-            choice: Choice::of(decoding.as_ref()),
+            choice: Choice::of(decoding.as_ref(), window),
             deserializer: Deserializer::new(
                 part,
                 decoding.clone().unwrap_or(Decoding::Auto),
@@ -166,13 +179,16 @@ impl Decoder {
             buffer: Vec::new(),
             state: State::Pending,
             is_partial: false,
+            window,
+            inner_buffer: Vec::new(),
+            inner: None,
         };
         let headers = decodings.headers.iter().map(|(name, decoding)| {
             (name.clone(), Deserializer::new(RecordPart::Value, decoding.clone(), None))
         });
         Decoder {
-            key: part_decoder(RecordPart::Key, &decodings.key),
-            value: part_decoder(RecordPart::Value, &decodings.value),
+            key: part_decoder(RecordPart::Key, &decodings.key, decodings.key_window),
+            value: part_decoder(RecordPart::Value, &decodings.value, None),
             policy: Policy {
                 on_error: *on_error,
                 has_registry: decodings.registry.is_some(),
@@ -308,11 +324,16 @@ impl Decoder {
             (["value", path @ ..], None) => (&self.value, path),
             _ => return Declaration::Unknown,
         };
-        let (State::Decoded(decoded), Some(bytes)) = (&decoder.state, stored(decoder.part, record))
+        let (State::Decoded(decoded), Some(bytes)) = (&decoder.state, decoder.inner_bytes(record))
         else {
             return Declaration::Unknown;
         };
-        decoder.deserializer.declares(*decoded, bytes, schema_header(decoder.part, record), path)
+        let (decoded, path) = match (decoder.window, decoder.inner, path) {
+            (None, ..) => (*decoded, path),
+            (Some(_), Some(inner), ["key", path @ ..]) => (inner, path),
+            (Some(_), ..) => return Declaration::Unknown,
+        };
+        decoder.deserializer.declares(decoded, bytes, schema_header(decoder.part, record), path)
     }
 
     /// Returns whether the decoded key or value may have marks for bytes that are not UTF-8.
@@ -383,8 +404,57 @@ impl PartDecoder {
     /// Returns whether the part names a schema, and the user has not said how to read it.
     pub fn may_have_schema(&self, record: &RecordView<'_>) -> bool {
         self.is_automatic()
-            && stored(self.part, record)
+            && self
+                .inner_bytes(record)
                 .is_some_and(|bytes| has_schema_id(bytes, schema_header(self.part, record)))
+    }
+
+    /// Returns the stored bytes that the deserializer gets, which exclude a window.
+    pub fn inner_bytes<'r>(&self, record: &RecordView<'r>) -> Option<&'r [u8]> {
+        let bytes = stored(self.part, record)?;
+        self.window.map_or(Some(bytes), |window| window.inner_key(bytes))
+    }
+
+    /// Returns the inner key, if the part was decoded as a windowed key.
+    pub fn inner_text(&self) -> Option<&[u8]> {
+        let is_decoded = self.window.is_some() && matches!(self.state, State::Decoded(_));
+        is_decoded.then_some(&self.inner_buffer[..])
+    }
+
+    /// Appends `input` in the encoding of this part of `record`, which was decoded as `decoded`.
+    /// The error quotes no data.
+    pub fn encode_like(
+        &self,
+        decoded: Decoded,
+        record: &RecordView<'_>,
+        input: &[u8],
+        scalars: Scalars,
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let original = self.inner_bytes(record).unwrap_or_default();
+        let header = schema_header(self.part, record);
+        let Some(window) = self.window else {
+            return self.deserializer.encode_like(decoded, original, header, input, scalars, out);
+        };
+
+        let (edited, times) = window.parse_edit(input)?;
+        let has_schema = self.inner.is_some_and(|inner| inner.has_schema());
+        let text = match edited {
+            EditedKey::Json(json) => match serde_json::from_str::<String>(json) {
+                Ok(text) if !has_schema => text.into_bytes(),
+                Ok(_) | Err(_) => json.into(),
+            },
+            EditedKey::Bytes(bytes) => bytes,
+        };
+        match self.inner {
+            Some(inner) => {
+                self.deserializer.encode_like(inner, original, header, &text, scalars, out)?;
+            }
+            None if scalars == Scalars::Marked => out.extend_from_slice(&unmark(&text)),
+            None => out.extend_from_slice(&text),
+        }
+        times.encode(out);
+        Ok(())
     }
 
     fn require(
@@ -406,8 +476,8 @@ impl PartDecoder {
         }
         let error = match &self.state {
             State::Failed(error) => policy.error(&format!("the {part}"), record, error),
-            State::Stored
-                if need == Need::Parsed && !policy.has_registry && self.may_have_schema(record) =>
+            State::Stored | State::Decoded(_)
+                if need == Need::Parsed && !policy.has_registry && self.lacks_schema(record) =>
             {
                 let message = format!(
                     "cannot decode the {part}{}: it has a schema id, but no schema registry is \
@@ -428,6 +498,15 @@ impl PartDecoder {
         policy.use_stored_or_fail(error, problems)
     }
 
+    /// Returns whether the part, or its inner key, names a schema and was not decoded.
+    fn lacks_schema(&self, record: &RecordView<'_>) -> bool {
+        let is_stored = match self.window {
+            Some(_) => self.inner.is_none(),
+            None => matches!(self.state, State::Stored),
+        };
+        is_stored && self.may_have_schema(record)
+    }
+
     fn decode(
         &mut self,
         record: &RecordView<'_>,
@@ -435,8 +514,40 @@ impl PartDecoder {
         policy: Policy,
         problems: &mut Vec<Problem>,
     ) -> State {
+        let Some(bytes) = stored(self.part, record) else { return State::Stored };
+        let Some(window) = self.window else {
+            return self.deserialize(bytes, record, options, policy, problems);
+        };
+        let Some((inner_key, times)) = window.split(bytes) else {
+            return State::Failed(SerdeError::Data(window.mismatch(bytes)));
+        };
+
+        self.inner = match self.deserialize(inner_key, record, options, policy, problems) {
+            State::Decoded(decoded) => Some(decoded),
+            State::Pending | State::Stored => None,
+            failed @ State::Failed(_) => return failed,
+        };
+        self.inner_buffer.clear();
+        let text = if self.inner.is_some() { &self.buffer[..] } else { inner_key };
+        self.inner_buffer.extend_from_slice(text);
+
+        self.buffer.clear();
+        let is_json = self.inner.is_some_and(|inner| inner.is_json);
+        times.write(&self.inner_buffer, is_json, &mut self.buffer);
+        let mut decoded = self.inner.unwrap_or(Decoded::JSON);
+        decoded.is_json = true;
+        State::Decoded(decoded)
+    }
+
+    fn deserialize(
+        &mut self,
+        bytes: &[u8],
+        record: &RecordView<'_>,
+        options: DecodeOptions<'_>,
+        policy: Policy,
+        problems: &mut Vec<Problem>,
+    ) -> State {
         let part = self.part;
-        let Some(bytes) = stored(part, record) else { return State::Stored };
         let header = schema_header(part, record);
         self.buffer.clear();
         match self.deserializer.decode_lenient(

@@ -13,6 +13,7 @@ mod names;
 mod needs;
 mod reshape;
 mod select;
+mod window;
 
 use crate::records::internal::DecodedRecord;
 use crate::records::jq::{Declares, JqInput, NameCheck};
@@ -28,6 +29,7 @@ pub use names::{Progress, Survey};
 pub use needs::{Need, Needs};
 pub use reshape::Map;
 pub use select::{KeyFilter, Sample, Selection};
+pub use window::Window;
 
 /// What happens to each record. Each thread runs it with its own [`Worker`].
 #[derive(Clone, Debug, Default)]

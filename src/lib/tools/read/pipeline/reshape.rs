@@ -215,23 +215,15 @@ impl<'r> OriginalPart<'_, 'r> {
         };
 
         let mut bytes = Vec::new();
-        let encoded = match (self.target, self.decoded.zip(stored(part, self.record))) {
+        let encoded = match (self.target, self.decoded) {
             (Some(target), _) => {
                 // Deserializers would prefer the header to the new id.
                 headers.retain(|(name, _)| !is_schema_header(part, name));
                 target.encode_redacted(&input, self.scalars, &mut bytes)
             }
-            (None, Some((decoded, original))) => {
+            (None, Some(decoded)) => {
                 self.keep_schema_header(headers);
-                let header = schema_header(part, self.record);
-                self.decoder.deserializer.encode_like(
-                    decoded,
-                    original,
-                    header,
-                    &input,
-                    self.scalars,
-                    &mut bytes,
-                )
+                self.decoder.encode_like(decoded, self.record, &input, self.scalars, &mut bytes)
             }
             (None, None) => return Ok(Some(self.restore(input))),
         };

@@ -95,6 +95,9 @@ impl Preview {
         // The schema of a flag may not be registered yet, so it is used without an id.
         let mut after = before.clone();
         if let Some(map) = &mut pipeline.map {
+            if map.key_schema.is_some() {
+                after.decodings.key_window = None;
+            }
             for (schema, decoding) in [
                 (&mut map.key_schema, &mut after.decodings.key),
                 (&mut map.value_schema, &mut after.decodings.value),

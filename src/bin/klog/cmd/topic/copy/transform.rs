@@ -165,9 +165,16 @@ impl<'a> RecordTransform<'a> {
         let mut has_changed = false;
         for (part, translator) in &mut self.translators {
             let is_key = *part == RecordPart::Key;
+            let window = self.filter.pipeline.decodings.key_window.filter(|_| is_key);
             has_changed |=
                 record.replace_schema_id(is_key, part.header(), &mut |bytes, header| {
-                    translator.translate(bytes, header)
+                    // The times after an inner key would not match its schema.
+                    let inner = window.and_then(|window| window.inner_key(bytes));
+                    let Some(inner) = inner.filter(|_| header.is_none()) else {
+                        return translator.translate(bytes, header);
+                    };
+                    let translated = translator.translate(inner, None)?;
+                    Ok(translated.map(|key| [&key[..], &bytes[inner.len()..]].concat()))
                 })?;
         }
         Ok(has_changed)
