@@ -26,7 +26,7 @@ count() { cat "$@" | wc -l | tr -d ' '; }
 nodes=$(echo "$KLOG_BROKERS" | tr ',' '\n' | count)
 topic=pipeline-$$ group=pipeline-$$
 if [ "$nodes" -ge 3 ]; then
-    "$klog" topic create "$topic" -p 6 -r 3 -c min.insync.replicas=2 >&2
+    "$klog" topic create "$topic" -p 6 -r 3 >&2
 else
     "$klog" topic create "$topic" -p 6 >&2
 fi
