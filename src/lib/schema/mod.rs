@@ -252,6 +252,10 @@ pub enum Scalars {
     Edited,
     /// Like `Edited`, for JSON that was decoded with [`DecodeOptions::marks_invalid_utf8`].
     Marked,
+    /// Avro's JSON encoding: a union wraps its branch, and a logical type has the form of its
+    /// underlying type. A union's value without a wrapper is read as with `Typed`, and so is all
+    /// input for the other languages.
+    AvroJson,
 }
 
 impl Scalars {
@@ -274,11 +278,13 @@ pub struct DecodeOptions<'a> {
     /// Whether bytes that are not UTF-8 become marks, from which [`Scalars::Marked`] and `unmark`
     /// restore them. Otherwise they become U+FFFD.
     pub marks_invalid_utf8: bool,
+    /// Whether Avro is written in its own JSON encoding, which [`Scalars::AvroJson`] reads.
+    pub is_avro_json: bool,
 }
 
 impl Default for DecodeOptions<'_> {
     fn default() -> Self {
-        DecodeOptions { fields: &Fields::All, marks_invalid_utf8: false }
+        DecodeOptions { fields: &Fields::All, marks_invalid_utf8: false, is_avro_json: false }
     }
 }
 
