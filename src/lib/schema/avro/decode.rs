@@ -20,7 +20,10 @@ pub(super) fn decode(
 ) -> Result<Option<Anomaly>, DataError> {
     let invalid_utf8 =
         if options.marks_invalid_utf8 { InvalidUtf8::Mark } else { InvalidUtf8::Replace };
-    let value_len = decode_first(schema, options.fields, payload, invalid_utf8, out)?;
+    let is_avro_json = options.is_avro_json;
+    let limit = OutputLimit::new(payload, out);
+    let decoder = Decoder { schema, input: Input(payload), invalid_utf8, is_avro_json, limit, out };
+    let value_len = decoder.root(options.fields)?;
     if value_len == payload.len() {
         return Ok(None);
     }
@@ -40,9 +43,8 @@ pub(super) fn decode_first(
     out: &mut Vec<u8>,
 ) -> Result<usize, DataError> {
     let limit = OutputLimit::new(values, out);
-    let mut decoder = Decoder { schema, input: Input(values), invalid_utf8, limit, out };
-    decoder.value(schema.root, fields, 0).map_err(|error| *error)?;
-    Ok(values.len() - decoder.input.0.len())
+    Decoder { schema, input: Input(values), invalid_utf8, is_avro_json: false, limit, out }
+        .root(fields)
 }
 
 /// Reads the content of a `big-decimal`: the unscaled value as `bytes`, then the scale as an `int`.
@@ -60,11 +62,19 @@ struct Decoder<'a> {
     schema: &'a AvroSchema,
     input: Input<'a>,
     invalid_utf8: InvalidUtf8,
+    is_avro_json: bool,
     out: &'a mut Vec<u8>,
     limit: OutputLimit,
 }
 
 impl Decoder<'_> {
+    /// Converts one value, and returns its length.
+    fn root(mut self, fields: &Fields) -> Result<usize, DataError> {
+        let input_len = self.input.0.len();
+        self.value(self.schema.root, fields, 0).map_err(|error| *error)?;
+        Ok(input_len - self.input.0.len())
+    }
+
     /// Every value prints at least one byte, so the output limit also bounds the time.
     fn value(&mut self, id: TypeId, fields: &Fields, depth: usize) -> Result<(), Box<DataError>> {
         self.limit.check(self.out, depth)?;
@@ -82,6 +92,15 @@ impl Decoder<'_> {
         let input = &mut self.input;
         let out = &mut *self.out;
         match avro_type {
+            // Avro's JSON encoding ignores logical types.
+            Type::Int(Some(_)) if self.is_avro_json => write_scalar(input.int()?, out),
+            Type::Long(Some(_)) if self.is_avro_json => write_scalar(input.long()?, out),
+            Type::Bytes(_) if self.is_avro_json => {
+                return write_binary(input.bytes()?, Binary::Plain, out);
+            }
+            Type::Fixed(_, size, _) if self.is_avro_json => {
+                return write_binary(input.take(*size)?, Binary::Plain, out);
+            }
             Type::Null => out.extend_from_slice(b"null"),
             Type::Boolean => match input.array()? {
                 [byte @ (0 | 1)] => write_scalar(byte == 1, out),
@@ -156,11 +175,17 @@ impl Decoder<'_> {
         let branch_type = self.schema.get(branch.type_id);
         let start = self.out.len();
         // The names in `fields` may be those of a wrapper.
-        let may_be_wrapped = branch.is_ambiguous
+        let may_be_wrapped = self.is_avro_json
+            || branch.is_ambiguous
             || matches!(branch_type, Type::Record(_, record) if record.fields.len() == 1);
         let fields = if may_be_wrapped { &Fields::All } else { fields };
         self.value(branch.type_id, fields, depth).map_err(Failure::Nested)?;
-        if branch.is_ambiguous || is_misleading(union, branch_type, &self.out[start..]) {
+        let is_wrapped = if self.is_avro_json {
+            !matches!(branch_type, Type::Null)
+        } else {
+            branch.is_ambiguous || is_misleading(union, branch_type, &self.out[start..])
+        };
+        if is_wrapped {
             let value_len = self.out.len() - start;
             self.out.push(b'{');
             write_scalar(branch_type.label(), self.out);

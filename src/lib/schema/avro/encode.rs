@@ -27,6 +27,7 @@ pub(super) fn encode(
     let source = match scalars {
         Scalars::Typed | Scalars::Edited | Scalars::Marked => ValueOrigin::Json,
         Scalars::CsvCells => ValueOrigin::Cell,
+        Scalars::AvroJson => ValueOrigin::AvroJson,
     };
     let mut encoder = Encoder {
         schema,
@@ -55,6 +56,8 @@ pub(super) fn encode_literal(schema: &AvroSchema, id: TypeId, json: &Json) -> Re
 #[derive(Clone, Copy, PartialEq)]
 enum ValueOrigin {
     Json,
+    /// Avro's JSON encoding: a string for `bytes` or `fixed` is bytes, and a time is in its unit.
+    AvroJson,
     /// A scalar directly inside a union wrapper.
     Wrapped,
     /// A string in a union without a wrapper, which cannot be Avro's JSON encoding.
@@ -229,18 +232,22 @@ impl Encoder<'_> {
             && source != ValueOrigin::Default
             && let Some(at) = union.by_label.get(&**label)
         {
-            let source =
-                if inner.as_str().is_some() { ValueOrigin::Wrapped } else { ValueOrigin::Json };
+            let source = match (source, inner.as_str()) {
+                (ValueOrigin::AvroJson, _) => source,
+                (_, Some(_)) => ValueOrigin::Wrapped,
+                (_, None) => ValueOrigin::Json,
+            };
             match self.encode_branch(union, *at, inner, source, depth)? {
                 Ok(()) => return Ok(()),
                 Err(error) => errors.push(error),
             }
         }
 
-        let source = if source == ValueOrigin::Json && json.as_str().is_some() {
-            ValueOrigin::Unwrapped
-        } else {
-            source
+        // A value without a wrapper is plain JSON, whatever the input was declared to be.
+        let source = match (source, json.as_str()) {
+            (ValueOrigin::Json | ValueOrigin::AvroJson, Some(_)) => ValueOrigin::Unwrapped,
+            (ValueOrigin::AvroJson, None) => ValueOrigin::Json,
+            (_, _) => source,
         };
         let is_wrapped = !errors.is_empty();
         let candidates = self.branch_order(union, json, source);
@@ -486,7 +493,7 @@ fn doubt_unit(temporal: Temporal, count: i64, source: ValueOrigin) -> Option<Str
         ValueOrigin::Json | ValueOrigin::Wrapped | ValueOrigin::Unwrapped => {
             temporal.doubt_number(count)
         }
-        ValueOrigin::Default => None,
+        ValueOrigin::AvroJson | ValueOrigin::Default => None,
     }
 }
 
@@ -499,25 +506,28 @@ fn binary(
 ) -> Option<Vec<u8>> {
     let Json::String(text) = json else { return readable(logical, size, json) };
     let raw: Option<Vec<u8>> = text.chars().map(|c| u8::try_from(c).ok()).collect();
-    let raw =
-        raw.filter(|raw| size.is_none_or(|size| size == raw.len())).filter(|raw| match logical {
-            Binary::Plain => true,
-            _ if source == ValueOrigin::Cell => false,
-            Binary::InvalidDecimal => {
-                matches!(source, ValueOrigin::Wrapped | ValueOrigin::Default)
-                    || Decimal::parse(text.trim()).is_none()
-            }
-            Binary::Uuid | Binary::Duration => true,
-            _ if source == ValueOrigin::Unwrapped
-                || raw.is_empty() && source != ValueOrigin::Default =>
-            {
-                false
-            }
-            Binary::Decimal { precision, .. } => {
-                Decimal::from_bytes(raw, 0).is_some_and(|decimal| decimal.precision() <= precision)
-            }
-            Binary::BigDecimal => big_decimal(raw).is_some(),
-        });
+    let raw = raw.filter(|raw| size.is_none_or(|size| size == raw.len()));
+    if source == ValueOrigin::AvroJson {
+        return raw;
+    }
+    let raw = raw.filter(|raw| match logical {
+        Binary::Plain => true,
+        _ if source == ValueOrigin::Cell => false,
+        Binary::InvalidDecimal => {
+            matches!(source, ValueOrigin::Wrapped | ValueOrigin::Default)
+                || Decimal::parse(text.trim()).is_none()
+        }
+        Binary::Uuid | Binary::Duration => true,
+        _ if source == ValueOrigin::Unwrapped
+            || raw.is_empty() && source != ValueOrigin::Default =>
+        {
+            false
+        }
+        Binary::Decimal { precision, .. } => {
+            Decimal::from_bytes(raw, 0).is_some_and(|decimal| decimal.precision() <= precision)
+        }
+        Binary::BigDecimal => big_decimal(raw).is_some(),
+    });
 
     if matches!(logical, Binary::Plain | Binary::InvalidDecimal)
         || (source == ValueOrigin::Default && raw.is_some())

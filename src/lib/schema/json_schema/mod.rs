@@ -158,7 +158,9 @@ impl Format for JsonSchema {
         self.validator().as_ref().map_err(Clone::clone)?;
         let options = DecodeOptions::default();
         match scalars {
-            Scalars::Typed | Scalars::Edited => self.decode(options, json, out)?,
+            Scalars::Typed | Scalars::Edited | Scalars::AvroJson => {
+                self.decode(options, json, out)?
+            }
             Scalars::Marked => self.decode(options, &marks::unmark(json), out)?,
             Scalars::CsvCells => self.decode(
                 options,

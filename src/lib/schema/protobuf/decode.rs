@@ -32,7 +32,7 @@ const TRUNCATED: &str = "truncated or invalid data";
 pub(super) fn decode(
     types: &Types,
     indexes: &[usize],
-    DecodeOptions { fields, marks_invalid_utf8 }: DecodeOptions<'_>,
+    DecodeOptions { fields, marks_invalid_utf8, .. }: DecodeOptions<'_>,
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<Anomaly>, DataError> {

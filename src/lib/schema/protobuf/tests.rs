@@ -190,7 +190,7 @@ fn unused_fields_change_neither_the_others_nor_the_errors() {
         let payloads = Vec::from_iter(values.iter().map(|json| encode(&schema, json).unwrap()));
         let decode_only = |fields: &Fields, payload: &[u8]| {
             let mut out = Vec::new();
-            let options = DecodeOptions { fields, marks_invalid_utf8: false };
+            let options = DecodeOptions { fields, ..DecodeOptions::default() };
             let outcome = schema.decode_with(options, payload, &mut out);
             let anomaly = outcome.map(|anomaly| anomaly.map(|it| it.error.to_string()));
             let value: serde_json::Value = serde_json::from_slice(&out).unwrap_or_default();

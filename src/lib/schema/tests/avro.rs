@@ -39,6 +39,41 @@ fn text_is_not_taken_for_the_bytes_of_a_decimal() {
 }
 
 #[test]
+fn avro_json_wraps_unions_and_ignores_logical_types() {
+    let nullable = |inner: &str| format!("[`null`,{inner}]");
+    let rows = [
+        (nullable("`string`"), "null", "00"),
+        (nullable("`string`"), "{`string`:`a`}", "020261"),
+        (nullable(COLOR), "{`Color`:`BLUE`}", "0202"),
+        (nullable(INTS), "{`array`:[1]}", "02020200"),
+        (nullable(DATE), "{`int`:3}", "0206"),
+        // As plain JSON, this number would be refused as seconds, and these strings as text.
+        (TIMESTAMP.to_owned(), "1700000000", "80c49fd50c"),
+        (DECIMAL.to_owned(), "`12`", "043132"),
+        (nullable(SMALL_DECIMAL), "{`D`:`1.5`}", "02312e35"),
+        (
+            ORDER.to_owned(),
+            "{`id`:1,`note`:{`string`:`a`},`items`:[null,{`shop.Item`:{`price`:0.5}}]}",
+            "02020261040002000000000000e03f00",
+        ),
+    ];
+    let options = crate::schema::DecodeOptions { is_avro_json: true, ..Default::default() };
+    for (schema, json, expected) in rows {
+        let schema = avro(schema);
+        let mut payload = Vec::new();
+        schema.encode(quoted(json).as_bytes(), Scalars::AvroJson, &mut payload).expect(json);
+        assert_eq!(hex::encode(&payload), expected, "{json}");
+        let mut printed = Vec::new();
+        schema.decode_with(options, &payload, &mut printed).expect(json);
+        assert_eq!(String::from_utf8_lossy(&printed), quoted(json));
+    }
+
+    // Without a wrapper, the rules of plain JSON apply.
+    assert_eq!(converted(&avro(nullable("`string`")), "`a`", Scalars::AvroJson), "`a`");
+    assert_eq!(converted(&avro(nullable(DECIMAL)), "`12.50`", Scalars::AvroJson), "12.50");
+}
+
+#[test]
 fn payloads_print_as_plain_json() {
     let rows = [
         ("`long`", "ffffffffffffffffff01", "-9223372036854775808"),
