@@ -15,7 +15,7 @@ use super::{assert_none, sources};
 const OWNERS: &[(&str, &[&str])] = &[
     ("broker/", &["serve"]),
     ("cluster/definition/environment.rs", &["produce"]),
-    ("cluster/lifecycle/services.rs", &["cluster up", "schema serve", "console"]),
+    ("cluster/lifecycle/services.rs", &["cluster up", "schema serve", "console", "rest"]),
     ("cluster/store/recovery.rs", &["serve"]),
     ("cluster/system/spawn.rs", &["serve"]),
     ("cluster/", &["cluster up"]),

@@ -280,7 +280,7 @@ impl ClusterFile {
         changes.extend(self.sasl.as_deref().map(OptionChange::sasl).transpose()?);
         changes.extend(self.expose.as_deref().map(OptionChange::expose).transpose()?);
         if self.with.is_some() {
-            changes.extend([Service::Registry, Service::Console].map(OptionChange::Without));
+            changes.extend(Service::OPTIONAL.map(OptionChange::Without));
         }
         for service in names(&self.with).iter().flat_map(|list| config::items(list)) {
             changes.push(OptionChange::with(service)?);

@@ -119,7 +119,7 @@ impl OptionChange {
         match (optional_service(name), port.map(str::parse).transpose()) {
             (Some(service), Ok(port)) => Ok(OptionChange::With(service, port)),
             _ => Err(format!(
-                "invalid service '{text}': expected registry or console, optionally with :PORT"
+                "invalid service '{text}': expected registry, console or rest, optionally with :PORT"
             )),
         }
     }
@@ -134,7 +134,7 @@ impl OptionChange {
             _ => optional_service(name).map(OptionChange::Without).ok_or_else(|| {
                 format!(
                     "invalid option '{name}': expected tls, sasl, expose, registry, \
-                     registry-authorize or console"
+                     registry-authorize, console or rest"
                 )
             }),
         }
@@ -142,7 +142,7 @@ impl OptionChange {
 }
 
 fn optional_service(name: &str) -> Option<Service> {
-    Service::named(name).filter(|service| *service != Service::Issuer)
+    Service::named(name).filter(|service| Service::OPTIONAL.contains(service))
 }
 
 impl Options {

@@ -40,6 +40,8 @@ pub enum Service {
     Registry,
     /// The web console.
     Console,
+    /// The HTTP proxy that produces and consumes.
+    Rest,
 }
 
 struct Spec {
@@ -52,8 +54,11 @@ struct Spec {
 }
 
 impl Service {
-    pub(in crate::cluster) const ALL: [Service; 3] =
-        [Service::Issuer, Service::Registry, Service::Console];
+    pub(in crate::cluster) const ALL: [Service; 4] =
+        [Service::Issuer, Service::Registry, Service::Console, Service::Rest];
+    /// The services that a definition can choose.
+    pub(in crate::cluster) const OPTIONAL: [Service; 3] =
+        [Service::Registry, Service::Console, Service::Rest];
 
     fn spec(self) -> Spec {
         let spec = |name, subcommand, usual_port, url_variable, is_exposed| Spec {
@@ -69,6 +74,7 @@ impl Service {
                 spec("registry", &["schema", "serve"], 8081, "SCHEMA_REGISTRY_URL", true)
             }
             Service::Console => spec("console", &["console"], 8080, "KLOG_CONSOLE_URL", false),
+            Service::Rest => spec("rest", &["rest"], 8082, "KLOG_REST_URL", true),
         }
     }
 
@@ -80,6 +86,11 @@ impl Service {
     /// The variable in which `klog cluster run` exports the URL.
     pub(in crate::cluster) fn url_variable(self) -> &'static str {
         self.spec().url_variable
+    }
+
+    /// Returns what a sentence calls the service.
+    pub fn noun(self) -> &'static str {
+        if self == Service::Rest { "REST proxy" } else { self.spec().name }
     }
 
     /// Returns whether `--expose` applies to the service.
@@ -301,8 +312,8 @@ impl Cluster {
         let wanted = &self.state.options.services;
         if let Some(before) = before {
             self.check_service_ports()?;
-            // A service reads the brokers, credentials and the URLs of earlier services only at its
-            // start.
+            // A service reads the brokers, credentials and the URLs of the issuer and the registry
+            // only at its start.
             let connection = |state: &ClusterState| {
                 (
                     state.brokers(),
@@ -319,7 +330,11 @@ impl Cluster {
                         || before.options.registry_authorizes
                             == self.state.options.registry_authorizes)
             };
-            let outdated: Vec<Service> = Service::ALL.into_iter().skip_while(is_current).collect();
+            let is_outdated = |service: &Service| {
+                let used = [Service::Issuer, Service::Registry];
+                !is_current(service) || used.iter().any(|used| used < service && !is_current(used))
+            };
+            let outdated: Vec<Service> = Service::ALL.into_iter().filter(is_outdated).collect();
             self.stop_services(&outdated).await;
         }
 
@@ -365,7 +380,8 @@ impl Cluster {
         }
         if self.state.live_ids().is_empty() {
             return Err(self.state.invalid(&format!(
-                "cannot start the {service} while no node is running; run 'klog cluster up'"
+                "cannot start the {} while no node is running; run 'klog cluster up'",
+                service.noun()
             )));
         }
         if log.exists() {
@@ -432,7 +448,7 @@ impl Cluster {
             (Service::Registry, Some(false)) => {
                 self.compose_flag(service).or(Some("--no-authorize"))
             }
-            (Service::Registry, None) | (Service::Issuer | Service::Console, _) => {
+            (Service::Registry, None) | (Service::Issuer | Service::Console | Service::Rest, _) => {
                 self.compose_flag(service)
             }
         };
@@ -442,6 +458,17 @@ impl Cluster {
             && let Some(level) = &project.registry_compatibility
         {
             args.extend(["--compatibility".into(), level.into()]);
+        }
+        // `--expose` has its own checks and warnings, which the proxy must not repeat.
+        if service == Service::Rest
+            && let Some(host) = &self.state.options.expose
+        {
+            args.extend(["--allow-host".into(), host.into()]);
+            if self.state.options.sasl.is_none() {
+                args.push("--allow-anonymous".into());
+            } else if !self.uses_https(service) {
+                args.push("--allow-http".into());
+            }
         }
         args
     }
@@ -457,7 +484,7 @@ impl Cluster {
     fn compose_flag(&self, service: Service) -> Option<&'static str> {
         let project = self.state.options.compose.as_ref()?;
         match service {
-            Service::Issuer => None,
+            Service::Issuer | Service::Rest => None,
             // The project's registry asks for no password, even if its brokers do.
             Service::Registry => {
                 (project.is_secured && self.state.options.expose.is_none()).then_some("--no-auth")
@@ -524,7 +551,7 @@ impl StartingService<'_> {
     fn error(&self, reason: &str) -> ClusterError {
         let message = format!("{reason}\n{}", spawn::log_tail(self.log, self.log_from));
         ClusterError::Io {
-            path: format!("cannot start the {}", self.service).into(),
+            path: format!("cannot start the {}", self.service.noun()).into(),
             source: io::Error::other(message.trim_end()),
         }
     }

@@ -42,7 +42,7 @@ pub struct DefinitionArgs {
     /// a bridge. HOST@ADDRESS binds ADDRESS, such as 0.0.0.0, even without --sasl.
     #[arg(long, value_name = "HOST")]
     expose: Option<String>,
-    /// Also run services: registry, console
+    /// Also run services: registry, console, rest
     ///
     /// Separate them with commas. SERVICE:PORT sets the port.
     #[arg(long, value_name = "SERVICES")]
@@ -55,7 +55,8 @@ pub struct DefinitionArgs {
     registry_authorize: bool,
     /// Turn off saved options or services
     ///
-    /// Any of tls, sasl, expose, registry, registry-authorize and console, separated by commas.
+    /// Any of tls, sasl, expose, registry, registry-authorize, console and rest, separated by
+    /// commas.
     #[arg(long, value_name = "NAMES")]
     without: Vec<String>,
     /// Set a broker config on every node (repeatable)

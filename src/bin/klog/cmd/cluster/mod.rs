@@ -136,10 +136,18 @@ pub fn command() -> Subcommand {
         .complete("error", Names::Errors)
         .complete("unset", Names::Configs(klog::internal::config::Scope::Broker))
         .complete("sasl", Names::Fixed(&["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]))
-        .complete("with", Names::Fixed(&["registry", "console"]))
+        .complete("with", Names::Fixed(&["registry", "console", "rest"]))
         .complete(
             "without",
-            Names::Fixed(&["tls", "sasl", "expose", "registry", "registry-authorize", "console"]),
+            Names::Fixed(&[
+                "tls",
+                "sasl",
+                "expose",
+                "registry",
+                "registry-authorize",
+                "console",
+                "rest",
+            ]),
         )
 }
 

@@ -17,7 +17,7 @@ use crate::output::report::{Report, count_of};
 
 #[derive(clap::Args)]
 struct TargetArgs {
-    /// Node IDs, or the services registry, console and issuer
+    /// Node IDs, or the services registry, console, rest and issuer
     #[arg(value_name = "N", required = true, value_parser = parse_target)]
     node: Vec<NodeOrService>,
     #[command(flatten)]

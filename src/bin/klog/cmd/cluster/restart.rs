@@ -22,7 +22,7 @@ const REPLICATION_TIMEOUT: Duration = Duration::from_secs(120);
 
 #[derive(clap::Args)]
 struct RestartArgs {
-    /// Node IDs, or the services registry, console and issuer
+    /// Node IDs, or the services registry, console, rest and issuer
     #[arg(value_name = "N", value_parser = parse_target)]
     node: Vec<NodeOrService>,
     #[command(flatten)]

@@ -138,7 +138,7 @@ pub fn split(
         };
         let failure = Failure::failed(
             Code::UnknownService,
-            format!("cluster '{}' has no {missing}", home.name()),
+            format!("cluster '{}' has no {}", home.name(), missing.noun()),
         );
         return Err(failure.hint(format!("add it with 'klog cluster up -d {flag}'")));
     }
@@ -232,8 +232,9 @@ pub fn warn_if_open(state: &ClusterState, out: Output) {
     } else if options.sasl.is_some() && !options.tls {
         for service in options.services.keys().filter(|service| service.is_exposed()) {
             out.warn(format!(
-                "the {service} is exposed over plain HTTP, so clients send it their passwords \
-                 unencrypted; add --tls"
+                "the {} is exposed over plain HTTP, so clients send it their passwords \
+                 unencrypted; add --tls",
+                service.noun()
             ));
         }
     }

@@ -3,7 +3,7 @@
 //! `yaml`, `variables`, `env_file`, `project` and `service` follow Compose. `role` recognizes
 //! each service, and `shell`, `script` and `setup` read what its command would create. `broker`,
 //! `redpanda`, `listeners` and `nodes` turn the brokers into nodes. `program_config` and `services`
-//! replace the schema registry and the UI.
+//! replace the schema registry, the UI and the REST proxy.
 //! Nothing in a project is ever executed, and no address in it is bound or dialled.
 
 mod broker;
@@ -33,7 +33,7 @@ use crate::cluster::{self, ComposeProject, Description, Environment, OptionChang
 use broker::Broker;
 use location::{error_at, location};
 pub use project::{Project, is_compose_file};
-use redpanda::BuiltinRegistry;
+use redpanda::BuiltinServer;
 use role::Role;
 use script::Script;
 use service::Service;
@@ -67,7 +67,7 @@ pub fn load(
     let active = translation.recognize(&services);
     // The scripts come first, because they may configure the brokers.
     translation.read_scripts(&active)?;
-    let (brokers, builtin_registries) = translation.read_brokers(&active)?;
+    let (brokers, builtin_servers) = translation.read_brokers(&active)?;
     if brokers.is_empty() {
         let location = project.location().unwrap_or_else(|| location(first, 1));
         return Err(no_broker(&location, &services, &active));
@@ -75,7 +75,7 @@ pub fn load(
     let mut saved =
         ComposeProject { directory: project.directory.clone(), ..ComposeProject::default() };
     let mut description = translation.add_nodes(&brokers, &mut saved)?;
-    translation.add_services(&active, &builtin_registries, &mut saved)?;
+    translation.add_services(&active, &builtin_servers, &mut saved)?;
     translation.add_skipped(&active, &brokers);
 
     let Translation { mut setup, mut rows, ports, changes: services_changes, .. } = translation;
@@ -106,9 +106,7 @@ pub fn load(
     if !saved.is_secured {
         setup.users.clear();
     }
-    let mut changes = Vec::from(
-        [cluster::Service::Registry, cluster::Service::Console].map(OptionChange::Without),
-    );
+    let mut changes = Vec::from(cluster::Service::OPTIONAL.map(OptionChange::Without));
     changes.extend(services_changes);
     changes.push(OptionChange::Compose(Some(saved)));
     let environment = Environment::of_compose_file(first, changes, &setup.users)
@@ -144,8 +142,8 @@ fn limit_replication_factors(setup: &mut Setup, brokers_count: usize) {
     }
 }
 
-/// A Redpanda broker and its schema registry.
-type ServiceRegistry<'s> = (&'s Service, BuiltinRegistry);
+/// A Redpanda broker, and its schema registry or HTTP proxy.
+type ServiceServer<'s> = (&'s Service, BuiltinServer);
 
 impl Translation<'_> {
     fn recognize<'s>(&mut self, services: &'s [Service]) -> Vec<Active<'s>> {
@@ -178,10 +176,9 @@ impl Translation<'_> {
             self.setup.add_variables(each.service);
             self.setup.add_script(each.service, &each.script, true);
         }
-        for each in active
-            .iter()
-            .filter(|each| !matches!(each.role, Role::Broker | Role::Registry | Role::Ui))
-        {
+        for each in active.iter().filter(|each| {
+            !matches!(each.role, Role::Broker | Role::Registry | Role::Ui | Role::RestProxy)
+        }) {
             let contribution =
                 self.setup.add_script(each.service, &each.script, each.role == Role::Tool);
             if let Some((action, detail)) = describe_init(&contribution) {
@@ -196,13 +193,13 @@ impl Translation<'_> {
         Ok(())
     }
 
-    /// Reads the brokers. Also returns Redpanda's registries.
+    /// Reads the brokers. Also returns Redpanda's registries and HTTP proxies.
     fn read_brokers<'s>(
         &mut self,
         active: &[Active<'s>],
-    ) -> Result<(Vec<Broker>, Vec<ServiceRegistry<'s>>), ContainerError> {
+    ) -> Result<(Vec<Broker>, Vec<ServiceServer<'s>>), ContainerError> {
         let mut brokers = Vec::new();
-        let mut registries = Vec::new();
+        let mut servers = Vec::new();
         let mut ignored = BTreeSet::<String>::new();
         // The Redpanda broker that has no seeds, and therefore founds the cluster.
         let mut founder: Option<&Service> = None;
@@ -218,7 +215,7 @@ impl Translation<'_> {
                     }
                     founder = Some(service);
                 }
-                registries.extend(redpanda.registry.map(|registry| (service, registry)));
+                servers.extend(redpanda.servers.into_iter().map(|server| (service, server)));
                 ignored.extend(redpanda.ignored);
                 translated = Some(redpanda.service);
             }
@@ -252,7 +249,7 @@ impl Translation<'_> {
                 Vec::from_iter(ignored).join(", ")
             ));
         }
-        Ok((brokers, registries))
+        Ok((brokers, servers))
     }
 
     /// Adds a row for each remaining service, and names those that would not find the brokers.

@@ -8,6 +8,7 @@ use super::script::Script;
 use super::service::{PublishedPort, Service};
 use super::setup::{Arguments, Setup};
 use super::yaml;
+use crate::cluster;
 use crate::cluster::containers::ContainerError;
 use crate::config::{Settings, items};
 use crate::types::HostPort;
@@ -27,8 +28,8 @@ const EQUIVALENTS: [(&str, &str); 12] = [
     ("kafka_sasl_max_reauth_ms", "CONNECTIONS_MAX_REAUTH_MS"),
     ("sasl_mechanisms", "SASL_ENABLED_MECHANISMS"),
 ];
-/// Prefixes of properties that are read separately, or that belong to servers which klog does not
-/// run.
+/// Prefixes of properties that are read separately, or that configure servers other than the
+/// broker.
 const OTHER_PREFIXES: &str = "kafka_api. advertised_ seed_servers superusers enable_sasl \
      kafka_enable_authorization admin rpc_server pandaproxy rpk. audit schema_registry_client \
      data_directory developer_mode";
@@ -41,6 +42,9 @@ const REGISTRY_SECURITY: [&str; 3] = [
     "schema_registry.schema_registry_api_tls.enabled",
     "schema_registry_enable_authorization",
 ];
+/// Those that protect the built-in HTTP proxy.
+const PROXY_SECURITY: [&str; 2] =
+    ["pandaproxy.pandaproxy_api.authentication_method", "pandaproxy.pandaproxy_api_tls.enabled"];
 const CONFIG_FILES: [&str; 2] = ["/etc/redpanda/.bootstrap.yaml", "/etc/redpanda/redpanda.yaml"];
 
 /// The places that can list the addresses of a server, in falling precedence.
@@ -65,19 +69,26 @@ const REGISTRY_API: AddressSources = AddressSources {
     variable: "REDPANDA_SCHEMA_REGISTRY_ADDRESS",
     property: "schema_registry.schema_registry_api",
 };
+const PROXY_API: AddressSources = AddressSources {
+    flag: "pandaproxy-addr",
+    variable: "REDPANDA_PANDAPROXY_ADDRESS",
+    property: "pandaproxy.pandaproxy_api",
+};
 
 pub struct Redpanda {
     /// The service, with a Kafka image's variables.
     pub service: Service,
-    /// The built-in schema registry, if it is published.
-    pub registry: Option<BuiltinRegistry>,
+    /// The built-in schema registry and HTTP proxy, if they are published.
+    pub servers: Vec<BuiltinServer>,
     /// Whether the broker joins others instead of founding a cluster.
     pub has_seeds: bool,
     /// The properties that have no effect.
     pub ignored: Vec<String>,
 }
 
-pub struct BuiltinRegistry {
+pub struct BuiltinServer {
+    /// The service of klog that replaces it.
+    pub kind: cluster::Service,
     pub port: PublishedPort,
     /// A security setting that klog cannot apply.
     pub security: Option<String>,
@@ -118,8 +129,16 @@ pub fn read(
         setup.users.insert(name.to_owned(), password.to_owned());
     }
 
-    let registries = addresses(service, &arguments, &properties, &REGISTRY_API);
-    let registry = builtin_registry(service, &properties, &registries);
+    let mut servers = Vec::new();
+    for (kind, sources, default_port, security) in [
+        (cluster::Service::Registry, &REGISTRY_API, 8081, &REGISTRY_SECURITY[..]),
+        (cluster::Service::Rest, &PROXY_API, 8082, &PROXY_SECURITY[..]),
+    ] {
+        let listeners = addresses(service, &arguments, &properties, sources);
+        if let Some(port) = published_port(service, &listeners, default_port) {
+            servers.push(BuiltinServer { kind, port, security: enabled(&properties, security) });
+        }
+    }
 
     let has_seeds = arguments.last("seeds").is_some()
         || properties.keys().any(|key| key.starts_with("seed_servers."));
@@ -127,7 +146,7 @@ pub fn read(
         variables.keys().map(|name| (name.clone(), service.command_location.clone())).collect();
     Ok(Redpanda {
         service: Service { environment: variables, variable_locations, ..service.clone() },
-        registry,
+        servers,
         has_seeds,
         ignored,
     })
@@ -220,18 +239,17 @@ fn protocols(
     Ok(protocols)
 }
 
-/// Returns the schema registry with these listeners, if the service publishes it.
-fn builtin_registry(
+/// Returns where the service publishes the server with these listeners.
+fn published_port(
     service: &Service,
-    properties: &Settings,
-    registries: &[(String, String)],
-) -> Option<BuiltinRegistry> {
-    let ports = registries.iter().filter_map(|(_, address)| Some(HostPort::parse(address)?.port));
-    let registry = ports
-        .chain(registries.is_empty().then_some(8081))
+    listeners: &[(String, String)],
+    default_port: u16,
+) -> Option<PublishedPort> {
+    let ports = listeners.iter().filter_map(|(_, address)| Some(HostPort::parse(address)?.port));
+    ports
+        .chain(listeners.is_empty().then_some(default_port))
         .filter_map(|port| service.host_port(port))
-        .next_back();
-    registry.map(|port| BuiltinRegistry { port, security: enabled(properties, &REGISTRY_SECURITY) })
+        .next_back()
 }
 
 /// Returns the first of these properties that is turned on.

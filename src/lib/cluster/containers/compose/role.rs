@@ -15,6 +15,7 @@ const UI_IMAGES: &str = "kafka-ui kafdrop akhq kafkahq kowl redpandadata/console
      vectorized/console conduktor-console conduktor-platform cp-enterprise-control-center \
      cp-enterprise-control-center-next-gen kafka-manager cmak kafka-topics-ui kouncil kpow \
      kpow-ce kafka-map kafka-console-ui kafka-magic kadeck";
+const REST_PROXY_IMAGES: &str = "cp-kafka-rest confluentinc-cp-kafka-rest";
 /// The ends of the paths that start an image's server.
 const START_SCRIPTS: [&str; 5] =
     ["/docker/run", "/docker/launch", "/run.sh", "start-kafka.sh", "/docker-entrypoint.sh"];
@@ -25,6 +26,7 @@ pub enum Role {
     ZooKeeper,
     Registry,
     Ui,
+    RestProxy,
     /// A broker's image that runs something else, such as an init script.
     Tool,
     Other,
@@ -88,6 +90,10 @@ pub fn role_of(service: &Service, script: &Script) -> Role {
         Role::Registry
     } else if is_among(UI_IMAGES) {
         Role::Ui
+    } else if is_among(REST_PROXY_IMAGES)
+        && (runs_server || calls("kafka-rest-start") || !service.ports.is_empty())
+    {
+        Role::RestProxy
     } else {
         Role::Other
     }

@@ -1,11 +1,11 @@
-//! Replaces a project's schema registry and UI with klog's, and carries over or reports the
-//! settings that protect them.
+//! Replaces a project's schema registry, UI and REST proxy with klog's, and carries over or reports
+//! the settings that protect them.
 //!
 //! A setting counts only by its whole name. Parts of names mislead: these programs also have logins
 //! and TLS for reaching the brokers.
 
 use super::program_config::{ProgramConfig, Setting, is_off};
-use super::redpanda::BuiltinRegistry;
+use super::redpanda::BuiltinServer;
 use super::role::Role;
 use super::service::{PublishedPort, Service};
 use super::summary::Replacement;
@@ -103,32 +103,55 @@ const REGISTRY_COMPATIBILITY: &[&str] = &[
     "karapace_compatibility",
 ];
 
+/// The proxy's variables have a prefix that its file omits.
+const PROXY_LISTENERS: [&str; 4] = ["kafka.rest.listeners", "listeners", "kafka.rest.port", "port"];
+const PROXY_SECURITY: &[&str] = &[
+    "authentication.method",
+    "kafka.rest.authentication.method",
+    "kafka.rest.resource.extension.class",
+    "kafka.rest.kafka.rest.resource.extension.class",
+    "rest.servlet.initializor.classes",
+    "kafka.rest.rest.servlet.initializor.classes",
+];
+const PROXY_PROTOCOL_MAP: [&str; 2] = ["kafka.rest.listener.protocol.map", "listener.protocol.map"];
+const PROXY_ORIGINS: [&str; 2] =
+    ["kafka.rest.access.control.allow.origin", "access.control.allow.origin"];
+
 impl Translation<'_> {
-    /// Replaces the first schema registry and the first UI.
+    /// Replaces the first schema registry, the first UI and the first REST proxy.
     pub fn add_services(
         &mut self,
         active: &[Active],
-        builtin: &[(&Service, BuiltinRegistry)],
+        builtin: &[(&Service, BuiltinServer)],
         saved: &mut ComposeProject,
     ) -> Result<(), ContainerError> {
         for each in active {
             match each.role {
                 Role::Registry => self.add_registry(each.service, saved)?,
                 Role::Ui => self.add_console(each.service, saved)?,
+                Role::RestProxy => self.add_confluent_proxy(each.service, saved)?,
+                Role::Broker
+                    if each.service.image_name() == "confluent-local"
+                        && proxy_port(each.service).is_some() =>
+                {
+                    self.add_confluent_proxy(each.service, saved)?;
+                }
                 Role::Broker | Role::ZooKeeper | Role::Tool | Role::Other => {}
             }
         }
 
-        for (service, registry) in builtin {
-            if let Some(reason) = self.reason_to_skip(cluster::Service::Registry) {
+        for (service, server) in builtin {
+            if server.kind == cluster::Service::Rest {
+                self.add_proxy(service, &server.port, server.security.as_deref(), saved)?;
+            } else if let Some(reason) = self.reason_to_skip(cluster::Service::Registry) {
                 self.add_row(service, "skipped", None, format!("its schema registry: {reason}"));
-            } else if let Some(name) = &registry.security {
+            } else if let Some(name) = &server.security {
                 return Err(unsupported_in_registry(service, &service.command_location, name));
             } else {
                 self.add_service(
                     service,
                     cluster::Service::Registry,
-                    Some(&registry.port),
+                    Some(&server.port),
                     "its schema registry, by klog's",
                 )?;
             }
@@ -247,6 +270,64 @@ impl Translation<'_> {
         self.add_service(service, cluster::Service::Console, Some(&port), &detail)
     }
 
+    fn add_confluent_proxy(
+        &mut self,
+        service: &Service,
+        saved: &ComposeProject,
+    ) -> Result<(), ContainerError> {
+        let Some(port) = proxy_port(service) else {
+            self.add_row(service, "skipped", None, "it publishes no port");
+            return Ok(());
+        };
+        let config = ProgramConfig::read(service);
+        let https = config
+            .all(&PROXY_LISTENERS)
+            .chain(config.all(&PROXY_PROTOCOL_MAP))
+            .find(|setting| uses_https(setting));
+        let security = config.enabled(PROXY_SECURITY).or(https).map(|setting| setting.name.clone());
+        let unreadable =
+            config.unreadable.first().map(|problem| format!("that may be in {problem}"));
+        if let Some(setting) = config.enabled(&PROXY_ORIGINS) {
+            let reason = format!(
+                "{} is not applied; for web pages, run 'klog rest --allow-origin ORIGIN'",
+                setting.name
+            );
+            self.warn_at(service, &setting.location, &reason);
+        }
+        self.add_proxy(service, &port, security.or(unreadable).as_deref(), saved)
+    }
+
+    /// `security` names a setting that protects the project's proxy. The brokers start without
+    /// such a proxy, since none of them depends on it.
+    fn add_proxy(
+        &mut self,
+        service: &Service,
+        port: &PublishedPort,
+        security: Option<&str>,
+        saved: &ComposeProject,
+    ) -> Result<(), ContainerError> {
+        if let Some(reason) = self.reason_to_skip(cluster::Service::Rest) {
+            self.add_row(service, "skipped", None, format!("its REST proxy: {reason}"));
+            return Ok(());
+        }
+        if let Some(name) = security {
+            let reason = format!("klog cannot apply the REST proxy's security setting {name}");
+            self.warn_at(
+                service,
+                &service.location,
+                &format!("{reason}; add --with rest for a proxy without it"),
+            );
+            self.add_row(service, "skipped", None, reason);
+            return Ok(());
+        }
+        self.require(service)?;
+        let mut detail = "its REST proxy, by klog's".to_owned();
+        if saved.is_secured {
+            detail += ", which requires the password of a Kafka user";
+        }
+        self.add_service(service, cluster::Service::Rest, Some(port), &detail)
+    }
+
     fn warn_at(&mut self, service: &Service, location: &str, reason: &str) {
         self.setup.warnings.insert(service.error_at(location, reason).message);
     }
@@ -258,7 +339,7 @@ impl Translation<'_> {
         let first = self.rows.iter().find(
             |row| matches!(row.target, Some((Replacement::Service(other), _)) if other == kind),
         )?;
-        Some(format!("klog runs one {kind}, in place of {}", first.service))
+        Some(format!("klog runs one {}, in place of {}", kind.noun(), first.service))
     }
 
     fn add_service(
@@ -290,6 +371,14 @@ impl Translation<'_> {
         );
         Ok(())
     }
+}
+
+/// Returns where the service publishes Confluent's REST proxy.
+fn proxy_port(service: &Service) -> Option<PublishedPort> {
+    let config = ProgramConfig::read(service);
+    let configured = config.all(&PROXY_LISTENERS).next().map_or("8082", |setting| &setting.value);
+    let mut ports = configured.split(',').filter_map(last_port);
+    ports.find_map(|port| service.host_port(port))
 }
 
 fn is_read_only(config: &ProgramConfig) -> bool {
@@ -326,12 +415,12 @@ fn unsupported_in_registry(service: &Service, location: &str, name: &str) -> Con
 /// Returns where the service publishes the port at the end of `configured`, or else its most likely
 /// port.
 fn host_port(service: &Service, configured: &str) -> Option<PublishedPort> {
-    let configured = configured
-        .trim_end_matches('/')
-        .rsplit(':')
-        .next()
-        .and_then(|port| port.parse::<u16>().ok());
     let others =
         UI_PORTS.into_iter().chain(service.ports.iter().map(|mapping| *mapping.container.start()));
-    configured.into_iter().chain(others).find_map(|port| service.host_port(port))
+    last_port(configured).into_iter().chain(others).find_map(|port| service.host_port(port))
+}
+
+/// Parses the port at the end of a URL or an address.
+fn last_port(text: &str) -> Option<u16> {
+    text.trim().trim_end_matches('/').rsplit(':').next()?.parse().ok()
 }

@@ -62,9 +62,10 @@ pub fn command() -> Subcommand {
              this klog first in its PATH. KLOG_CLUSTER is set, so 'klog cluster kill' and similar \
              subcommands act on this cluster.\n\n\
              Depending on the options, it also gets SCHEMA_REGISTRY_URL, KLOG_CONSOLE_URL, \
-             KLOG_TOKEN_URL, KLOG_EXPOSED_BROKERS, and the paths KLOG_JAVA_PROPERTIES and \
-             KLOG_LIBRDKAFKA_PROPERTIES. With -f, the file's name, data and node ports are \
-             ignored.\n\nExits with the command's exit code, or with 1 if the command succeeded \
+             KLOG_REST_URL, KLOG_TOKEN_URL, KLOG_EXPOSED_BROKERS, and the paths \
+             KLOG_JAVA_PROPERTIES and KLOG_LIBRDKAFKA_PROPERTIES. With -f, the file's name, data \
+             and node ports are ignored.\n\n\
+             Exits with the command's exit code, or with 1 if the command succeeded \
              but a node crashed unexpectedly. Ctrl-C goes to the command. If a signal terminates \
              the command, its child processes are terminated too, except daemons (setsid) and \
              processes that ignore SIGHUP.",
@@ -168,7 +169,7 @@ fn warn_dead_services(home: &Home, out: Output) -> bool {
             has_died = true;
             let message = format!(
                 "the {} died while the command was running\n{}",
-                status.service,
+                status.service.noun(),
                 status.log_tail()
             );
             out.warn(message.trim_end());
