@@ -166,13 +166,14 @@ pub use crate::security::{
     Permission, ResourceKind,
 };
 pub(crate) use address_map::with_port;
+pub(crate) use admin::streams_members;
 pub use admin::{
     ActiveProducer, Admin, AlterConfig, AlterOp, BrokerErrors, ClusterInfo, CommittedOffset,
     ConfigEntry, ConfigKind, ConfigResource, ConfigSource, ConfigSynonym, CreatedTopic,
     CredentialChange, Feature, GroupInfo, GroupKind, GroupListing, GroupMember, GroupMetadata,
-    ListedOffset, LogDirInfo, NewPartitions, NewTopic, OffsetSpec, PartitionSize, QuorumInfo,
-    QuorumMember, QuotaOwner, Reassignment, ScramCredential, ShareOffset, TransactionFilter,
-    TransactionInfo, TransactionListing,
+    ListedOffset, LogDirInfo, MemberTasks, NewPartitions, NewTopic, OffsetSpec, PartitionSize,
+    QuorumInfo, QuorumMember, QuotaOwner, Reassignment, ScramCredential, ShareOffset, TaskId,
+    TransactionFilter, TransactionInfo, TransactionListing,
 };
 pub(crate) use concurrent::{concurrently, try_concurrently};
 pub use config::{

@@ -216,8 +216,8 @@ fn hint_for_code(code: ErrorCode) -> Option<&'static str> {
         (ErrorCode::UnknownMemberId, "the group has active members: stop them first"),
         (
             ErrorCode::InconsistentGroupProtocol,
-            "the group's members use a different protocol, as Kafka Streams and Connect do (see \
-             'klog group list'); choose another group with -g",
+            "to read without joining this group, choose another with -g; 'klog group list' shows \
+             the type and the assignor of each",
         ),
         (ErrorCode::TransactionalIdNotFound, "see 'klog txn list'"),
         (
