@@ -140,6 +140,8 @@ pub struct GroupSample {
     /// `None` if the coordinator did not respond.
     pub state: Option<String>,
     pub members: Option<usize>,
+    /// The numbers of active and of standby tasks, if it is a streams group with members.
+    pub tasks: Option<(usize, usize)>,
     pub lag: TotalLag,
     /// The age of the oldest unread record. See [`Sampler::with_lag_ages`].
     pub lag_age_ms: Option<u64>,
@@ -436,6 +438,9 @@ async fn lags(
         GroupSample {
             state: description.info.as_ref().map(|info| info.state.clone()),
             members: description.info.as_ref().and_then(GroupInfo::members_count),
+            tasks: (members.iter().filter_map(|member| member.tasks.as_ref()))
+                .map(|tasks| (tasks.active.len(), tasks.standby.len()))
+                .reduce(|a, b| (a.0 + b.0, a.1 + b.1)),
             lag,
             lag_age_ms: ages
                 .as_ref()

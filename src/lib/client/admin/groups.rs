@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::recheck::{NoNewerCommit, OffsetsChange};
 use super::{
-    Admin, BrokerErrors, ClientError, CommittedOffset, ItemResults, accept_repeat,
+    Admin, BrokerErrors, ClientError, CommittedOffset, ItemResults, MemberTasks, accept_repeat,
     indexes_by_topic, parse_partition,
 };
 use crate::client::internal_topics::GROUPS_TOPIC;
@@ -19,7 +19,7 @@ use crate::protocol::api::k09_offset_fetch::{
     OffsetFetchRequest, OffsetFetchResponse, RequestGroup, RequestGroupTopic,
     RequestTopic as FetchTopic,
 };
-use crate::protocol::api::k13_leave_group::{LeaveGroupRequest, RequestMember};
+use crate::protocol::api::k13_leave_group::{LeaveGroupRequest, LeaveGroupResponse, RequestMember};
 use crate::protocol::api::k15_describe_groups::{DescribeGroupsRequest, ResponseGroup};
 use crate::protocol::api::k16_list_groups::{ListGroupsRequest, ResponseGroup as ListedGroup};
 use crate::protocol::api::k42_delete_groups::DeleteGroupsRequest;
@@ -91,6 +91,11 @@ impl GroupInfo {
         is_of_consumers(&self.protocol_type)
     }
 
+    /// Returns whether [`GroupMember::assigned`] has the partitions that each member reads.
+    pub fn assigns_partitions(&self) -> bool {
+        self.is_of_consumers() || matches!(self.kind, GroupKind::Share | GroupKind::Streams)
+    }
+
     /// Returns the number of members, or `None` if they could not be described.
     pub fn members_count(&self) -> Option<usize> {
         ((self.kind.is_describable() && self.state != UNKNOWN_STATE)
@@ -109,7 +114,9 @@ pub enum GroupKind {
     Consumer,
     /// A share group (KIP-932). It has no committed offsets; see [`Admin::share_group_offsets`].
     Share,
-    /// Any other, such as `streams` (KIP-1071).
+    /// A Kafka Streams application whose coordinator assigns the tasks (KIP-1071).
+    Streams,
+    /// Any other.
     Other(String),
 }
 
@@ -120,6 +127,7 @@ impl GroupKind {
             "" | "classic" => GroupKind::Classic,
             "consumer" => GroupKind::Consumer,
             "share" => GroupKind::Share,
+            "streams" => GroupKind::Streams,
             other => GroupKind::Other(other.to_owned()),
         }
     }
@@ -135,6 +143,7 @@ impl GroupKind {
             GroupKind::Classic => "classic",
             GroupKind::Consumer => "consumer",
             GroupKind::Share => "share",
+            GroupKind::Streams => "streams",
             GroupKind::Other(name) => name,
         }
     }
@@ -151,15 +160,17 @@ pub struct GroupMember {
     pub client_id: String,
     /// The host that the member connects from.
     pub host: String,
-    /// The subscribed topics.
+    /// The subscribed topics. In a streams group, the source and repartition topics.
     pub topics: Vec<String>,
     /// The subscribed regular expression. Only known for [`GroupKind::Consumer`].
     pub pattern: Option<String>,
-    /// The assigned partitions.
+    /// The assigned partitions. In a streams group, those of the active tasks.
     pub assigned: Vec<TopicPartition>,
     /// The target assignment, which applies once other members have released its partitions. Only
-    /// known for [`GroupKind::Consumer`].
+    /// known for [`GroupKind::Consumer`] and [`GroupKind::Streams`].
     pub target: Option<Vec<TopicPartition>>,
+    /// The tasks of a member of a streams group.
+    pub tasks: Option<MemberTasks>,
 }
 
 /// The member that commits offsets. The default is a non-member, whose commits only an empty group
@@ -356,6 +367,9 @@ impl Admin {
             if let Some(info) = self.describe_share_group(group, coordinator).await? {
                 return Ok(info);
             }
+            if let Some(info) = self.describe_streams_group(group, coordinator).await? {
+                return Ok(GroupInfo { last_rebalance: last_rebalance(&described), ..info });
+            }
             if let Some(info) = self.describe_other_group(group, coordinator).await {
                 return Ok(info);
             }
@@ -397,13 +411,7 @@ impl Admin {
             Err(error) => return Err(error),
         };
 
-        let is_missing = |code| {
-            matches!(
-                ErrorCode::from(code),
-                ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion
-            )
-        };
-        let Some(described) = response.groups.into_iter().find(|g| !is_missing(g.error_code))
+        let Some(described) = response.groups.into_iter().find(|g| !is_other_type(g.error_code))
         else {
             return Ok(None);
         };
@@ -629,45 +637,57 @@ impl Admin {
         let key = CoordinatorKey::group(group);
         let mut results = Vec::new();
         for member in members {
-            let leaving = RequestMember {
-                member_id: member.id.clone(),
-                group_instance_id: member.instance_id.clone(),
-                reason: Some(reason.to_owned()),
+            let Outcome { result, in_doubt } = match member.tasks {
+                Some(_) => self.remove_streams_member(group, member).await,
+                None => self.remove_consumer(group, member, reason).await,
             };
-            let request = LeaveGroupRequest {
-                group_id: group.to_owned(),
-                member_id: member.id.clone(),
-                members: vec![leaving],
-            };
-            let code = |r: &crate::protocol::api::k13_leave_group::LeaveGroupResponse| match r
-                .members
-                .first()
-            {
-                Some(member) if r.error_code == 0 => member.error_code,
-                Some(_) | None => r.error_code,
-            };
-            let Outcome { result, in_doubt } = self
-                .client
-                .request(Recipient::Coordinator(&key), &request)
-                .retry(code)
-                .effect(Effect::Write)
-                .send_tracked()
-                .await;
-
-            let check = |response| {
-                ClientError::check(
-                    || format!("{key}, member '{}'", member.id),
-                    code(&response),
-                    None,
-                )
-            };
-            let removed = result.and_then(|response| {
-                accept_repeat(check(response), in_doubt, ErrorCode::UnknownMemberId)
+            let removed = result.and_then(|code| {
+                let checked =
+                    ClientError::check(|| format!("{key}, member '{}'", member.id), code, None);
+                accept_repeat(checked, in_doubt, ErrorCode::UnknownMemberId)
             });
             results.push((member.id.clone(), removed));
         }
         Ok(results)
     }
+
+    /// Sends LeaveGroup for `member`, and returns the error code.
+    async fn remove_consumer(
+        &self,
+        group: &str,
+        member: &GroupMember,
+        reason: &str,
+    ) -> Outcome<i16> {
+        let leaving = RequestMember {
+            member_id: member.id.clone(),
+            group_instance_id: member.instance_id.clone(),
+            reason: Some(reason.to_owned()),
+        };
+        let request = LeaveGroupRequest {
+            group_id: group.to_owned(),
+            member_id: member.id.clone(),
+            members: vec![leaving],
+        };
+        let code = |r: &LeaveGroupResponse| match r.members.first() {
+            Some(member) if r.error_code == 0 => member.error_code,
+            Some(_) | None => r.error_code,
+        };
+        let key = CoordinatorKey::group(group);
+        let Outcome { result, in_doubt } = self
+            .client
+            .request(Recipient::Coordinator(&key), &request)
+            .retry(code)
+            .effect(Effect::Write)
+            .send_tracked()
+            .await;
+        Outcome { result: result.map(|response| code(&response)), in_doubt }
+    }
+}
+
+/// Returns whether the description of one type of group has failed because the group has another
+/// type, or because the broker has disabled this one.
+pub(super) fn is_other_type(code: i16) -> bool {
+    matches!(ErrorCode::from(code), ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion)
 }
 
 pub(super) fn subject(group: &str) -> String {
@@ -757,6 +777,7 @@ fn consumer_group_member(member: ConsumerGroupMember) -> GroupMember {
         pattern: member.subscribed_topic_regex.filter(|pattern| !pattern.is_empty()),
         assigned: assigned_partitions(member.assignment.topic_partitions),
         target: Some(assigned_partitions(member.target_assignment.topic_partitions)),
+        tasks: None,
     }
 }
 
@@ -800,6 +821,7 @@ fn group_info(described: ResponseGroup, coordinator: BrokerId) -> GroupInfo {
             pattern: None,
             assigned: assigned.unwrap_or_default().into_iter().collect(),
             target: None,
+            tasks: None,
         }
     };
     let mut members: Vec<GroupMember> = described.members.into_iter().map(member).collect();

@@ -17,6 +17,7 @@ mod recheck;
 mod share_groups;
 #[cfg(feature = "registry")]
 mod state_topic;
+mod streams_groups;
 mod topics;
 mod transactions;
 
@@ -33,6 +34,8 @@ pub use offsets::{ListedOffset, OffsetSpec};
 pub use quorum::{Feature, QuorumInfo, QuorumMember};
 pub use reassign::Reassignment;
 pub use share_groups::ShareOffset;
+pub(crate) use streams_groups::streams_members;
+pub use streams_groups::{MemberTasks, TaskId};
 pub use topics::{CreatedTopic, NewPartitions, NewTopic};
 pub use transactions::{ActiveProducer, TransactionFilter, TransactionInfo, TransactionListing};
 

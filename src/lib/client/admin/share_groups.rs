@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::groups::subject;
+use super::groups::{is_other_type, subject};
 use super::recheck::{NoNewerCommit, OffsetsChange};
 use super::{
     Admin, ClientError, GroupInfo, GroupKind, GroupMember, ItemResults, by_topic, parse_partition,
@@ -160,13 +160,8 @@ impl Admin {
             result => result?,
         };
 
-        let is_missing = |code| {
-            matches!(
-                ErrorCode::from(code),
-                ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion
-            )
-        };
-        let Some(found) = response.groups.into_iter().find(|found| !is_missing(found.error_code))
+        let Some(found) =
+            response.groups.into_iter().find(|found| !is_other_type(found.error_code))
         else {
             return Ok(None);
         };
@@ -235,5 +230,6 @@ fn member(member: ResponseMember) -> GroupMember {
         topics: member.subscribed_topic_names,
         pattern: None,
         target: None,
+        tasks: None,
     }
 }

@@ -21,6 +21,7 @@ pub(super) fn changes_nothing(api: ApiKey, request: &dyn Any) -> bool {
         | ApiKey::OffsetForLeaderEpoch
         | ApiKey::ConsumerGroupDescribe
         | ApiKey::ShareGroupDescribe
+        | ApiKey::StreamsGroupDescribe
         | ApiKey::QuorumReport => true,
         ApiKey::Metadata => request
             .downcast_ref::<MetadataRequest>()

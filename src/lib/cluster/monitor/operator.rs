@@ -3,11 +3,11 @@
 //! There, no ACL hides a topic or group, and no quota or fault applies. The node also lets such a
 //! caller trim a compacted topic, and move the offsets of a group that has members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::broker::peer::{PeerConnection, PeerError};
-use crate::client::CommittedOffset;
+use crate::client::{CommittedOffset, streams_members};
 use crate::cluster::NodeState;
 use crate::cluster::monitor::probe;
 use crate::protocol::api::k03_metadata::MetadataRequest;
@@ -17,6 +17,7 @@ use crate::protocol::api::k22_init_producer_id::InitProducerIdRequest;
 use crate::protocol::api::k66_list_transactions::ListTransactionsRequest;
 use crate::protocol::api::k69_consumer_group_describe::ConsumerGroupDescribeRequest;
 use crate::protocol::api::k77_share_group_describe::ShareGroupDescribeRequest;
+use crate::protocol::api::k89_streams_group_describe::StreamsGroupDescribeRequest;
 use crate::protocol::api::{
     Request, k02_list_offsets as list, k08_offset_commit as commit, k09_offset_fetch as fetch,
     k21_delete_records as delete, k90_describe_share_group_offsets as share_fetch,
@@ -206,6 +207,8 @@ impl Operator {
                 self.share_members(&id).await?
             } else if listed.group_type.eq_ignore_ascii_case("consumer") {
                 self.consumer_members(&id).await?
+            } else if listed.group_type.eq_ignore_ascii_case("streams") {
+                self.streams_members(&id).await?
             } else {
                 self.classic_members(&id).await?
             };
@@ -270,6 +273,29 @@ impl Operator {
                 id: member.member_id,
                 client_id: member.client_id,
                 assigned: Vec::new(),
+            }));
+        }
+        Ok(members)
+    }
+
+    async fn streams_members(&self, id: &str) -> Result<Vec<Member>> {
+        let request = MetadataRequest { topics: None, ..MetadataRequest::default() };
+        let mut existing = BTreeSet::new();
+        for topic in self.call(12, &request).await?.topics {
+            let name = topic.name.unwrap_or_default();
+            let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
+            existing.extend(indexes.filter_map(|index| partition_of(&name, index)));
+        }
+
+        let request =
+            StreamsGroupDescribeRequest { group_ids: vec![id.to_owned()], ..Default::default() };
+        let mut members = Vec::new();
+        for group in self.call(0, &request).await?.groups {
+            self.check(group.error_code, "describe group", id)?;
+            members.extend(streams_members(&group).into_iter().map(|member| Member {
+                id: member.id,
+                client_id: member.client_id,
+                assigned: member.assigned.into_iter().filter(|tp| existing.contains(tp)).collect(),
             }));
         }
         Ok(members)

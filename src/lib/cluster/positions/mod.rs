@@ -181,7 +181,7 @@ impl PositionCheck {
             let is_namesake = |it: &GroupMember| {
                 group.members.iter().any(|own| is_client(own, &it.client_id, &it.host))
             };
-            if !other.is_of_consumers() || !other.members.iter().any(is_namesake) {
+            if !other.assigns_partitions() || !other.members.iter().any(is_namesake) {
                 continue;
             }
             match self.report(&name).await {

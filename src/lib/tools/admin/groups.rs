@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::client::{
-    Admin, Client, ClientError, CommittedOffset, GroupInfo, GroupKind, GroupMember, ShareOffset,
-    Topics, concurrently,
+    Admin, AlterConfig, AlterOp, Client, ClientError, CommittedOffset, ConfigSource, GroupInfo,
+    GroupKind, GroupMember, ShareOffset, Topics, concurrently,
 };
 use crate::records::text::count_of;
 use crate::tools::Reporter;
 use crate::tools::admin::lag::{LagSnapshot, TotalLag};
+use crate::tools::admin::topic_config::Configs;
 use crate::types::{Offset, TopicName, TopicPartition};
 
 /// The state that brokers report for a group that does not exist.
@@ -275,6 +276,35 @@ pub async fn fetch_offsets(
         return Ok(GroupState::with_offsets(admin, info).await?.committed);
     }
     Ok(committed)
+}
+
+/// Returns the configs that are set on the group itself.
+pub(in crate::tools) async fn fetch_configs(
+    client: &Client,
+    group: &str,
+) -> Result<Configs, ClientError> {
+    let entries = client.admin().group_configs(group).await?.into_iter();
+    let own = entries.filter(|entry| entry.source == ConfigSource::Group);
+    Ok(own.filter_map(|entry| Some((entry.name, entry.value?))).collect())
+}
+
+/// Sets those of `configs` that are not set on the group yet.
+pub(in crate::tools) async fn add_configs(
+    client: &Client,
+    group: &str,
+    configs: &Configs,
+) -> Result<(), ClientError> {
+    let own = fetch_configs(client, group).await?;
+    let missing = configs.iter().filter(|(name, _)| !own.contains_key(*name));
+    let change = |(name, value): (&String, &String)| AlterConfig {
+        name: name.clone(),
+        op: AlterOp::Set(value.clone()),
+    };
+    let changes = Vec::from_iter(missing.map(change));
+    if changes.is_empty() {
+        return Ok(());
+    }
+    client.admin().alter_group_configs(group, &changes, false).await
 }
 
 /// Fetches the watermarks of the groups' partitions. Warns about records that the lag does not

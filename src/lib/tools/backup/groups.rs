@@ -6,10 +6,11 @@ use regex::Regex;
 
 use super::format::{SavedGroup, SavedGroups};
 use crate::client::{
-    Client, ClientError, CommittedOffset, ConfigSource, ErrorCode, GroupKind, GroupListing,
-    TopicInfo, concurrently,
+    Client, ClientError, CommittedOffset, ErrorCode, GroupKind, GroupListing, TopicInfo,
+    concurrently,
 };
 use crate::records::error::Context as _;
+use crate::tools::admin::groups::fetch_configs;
 use crate::tools::admin::topic_config::Configs;
 use crate::tools::checkpoint::CheckpointOwner;
 use crate::tools::{ToolError, ToolErrorKind};
@@ -136,13 +137,6 @@ pub(super) async fn fetch_offsets(
     }
     let offsets = admin.share_group_offsets(group).await?.into_iter();
     Ok(offsets.filter_map(|(tp, at)| Some((tp, CommittedOffset::at(at.start?)))).collect())
-}
-
-/// Returns the configs that are set on the group itself.
-pub(super) async fn fetch_configs(client: &Client, group: &str) -> Result<Configs, ClientError> {
-    let entries = client.admin().group_configs(group).await?.into_iter();
-    let own = entries.filter(|entry| entry.source == ConfigSource::Group);
-    Ok(own.filter_map(|entry| Some((entry.name, entry.value?))).collect())
 }
 
 pub(super) async fn commit_offsets(

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::time::Duration;
 
-use klog::client::{GroupKind, GroupMember, Topics};
+use klog::client::{GroupMember, MemberTasks, TaskId, Topics};
 use klog::internal::records::time::now_ms;
 use klog::internal::tools::admin::groups::{GroupState, PartitionLag, fetch_lags};
 use klog::internal::tools::admin::lag::LagSnapshot;
@@ -178,6 +178,31 @@ struct Member<'a> {
     topics: &'a [String],
     pattern: Option<&'a str>,
     assigned: Vec<PartitionKey>,
+    #[serde(flatten)]
+    tasks: Option<Tasks<'a>>,
+}
+
+/// What only a member of a streams group has.
+#[derive(Serialize)]
+struct Tasks<'a> {
+    process_id: &'a str,
+    endpoint: Option<&'a str>,
+    active_tasks: Vec<String>,
+    standby_tasks: Vec<String>,
+    warmup_tasks: Vec<String>,
+}
+
+impl<'a> Tasks<'a> {
+    fn of(tasks: &'a MemberTasks) -> Self {
+        let names = |ids: &[TaskId]| ids.iter().map(TaskId::to_string).collect();
+        Tasks {
+            process_id: &tasks.process_id,
+            endpoint: tasks.endpoint.as_deref(),
+            active_tasks: names(&tasks.active),
+            standby_tasks: names(&tasks.standby),
+            warmup_tasks: names(&tasks.warmup),
+        }
+    }
 }
 
 impl<'a> Member<'a> {
@@ -190,6 +215,7 @@ impl<'a> Member<'a> {
             topics: &member.topics,
             pattern: member.pattern.as_deref(),
             assigned: member.assigned.iter().map(PartitionKey::of).collect(),
+            tasks: member.tasks.as_ref().map(Tasks::of),
         }
     }
 }
@@ -207,7 +233,9 @@ pub fn command() -> Subcommand {
              AGE is how old the first unread record is, by its timestamp. It needs the Read \
              permission on the topic.\n\n\
              For a share group, COMMITTED is the start offset, and lag counts the offsets that \
-             are not yet accepted or archived.",
+             are not yet accepted or archived.\n\n\
+             For a streams group, another table has the tasks of each member, as \
+             SUBTOPOLOGY_PARTITION.",
         )
         .examples(&[("klog group describe billing --watch", "Watch the lag")])
         .acls(&[(Resource::Topic, "describe"), (Resource::Group, "describe")])
@@ -283,6 +311,7 @@ fn show(session: &Session, selector: &GroupSelector, out: Output) -> anyhow::Res
 
     if !out.json {
         show_members(&found, out)?;
+        show_tasks(&found, out)?;
         // Scripts count and sum the rows of piped output.
         if io::stdout().is_terminal() {
             show_totals(&found, &lags, out)?;
@@ -325,6 +354,29 @@ fn show_rebalances(groups: &[GroupState], out: Output) -> io::Result<()> {
     out.table(&["group", "epoch", "rebalanced", "reason"], &rows)
 }
 
+fn show_tasks(groups: &[GroupState], out: Output) -> io::Result<()> {
+    let mut rows = Vec::new();
+    for GroupState { info, .. } in groups {
+        for member in &info.members {
+            let Some(tasks) = &member.tasks else { continue };
+            rows.push(vec![
+                info.group.clone(),
+                member.id.clone(),
+                tasks.process_id.clone(),
+                or_dash(tasks.endpoint.as_ref()),
+                list_of(&tasks.active),
+                list_of(&tasks.standby),
+                list_of(&tasks.warmup),
+            ]);
+        }
+    }
+    if rows.is_empty() {
+        return Ok(());
+    }
+    out.line("")?;
+    out.table(&["group", "member", "process", "endpoint", "active", "standby", "warmup"], &rows)
+}
+
 fn show_members(groups: &[GroupState], out: Output) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for GroupState { info, .. } in groups {
@@ -336,10 +388,7 @@ fn show_members(groups: &[GroupState], out: Output) -> anyhow::Result<()> {
                 or_dash(member.instance_id.as_ref()),
                 member.client_id.clone(),
                 member.host.clone(),
-                or_dash(
-                    (info.is_of_consumers() || info.kind == GroupKind::Share)
-                        .then_some(member.assigned.len()),
-                ),
+                or_dash(info.assigns_partitions().then_some(member.assigned.len())),
             ]);
         }
         if info.members.is_empty() {

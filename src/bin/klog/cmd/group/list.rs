@@ -1,6 +1,6 @@
 //! `klog group list`.
 
-use klog::client::{GroupInfo, GroupKind};
+use klog::client::GroupInfo;
 use klog::internal::tools::admin::groups::fetch_lags;
 use klog::internal::tools::admin::lag::TotalLag;
 use serde::Serialize;
@@ -39,7 +39,7 @@ struct GroupRow {
     lag: Option<i64>,
     uncounted: u64,
     coordinator: i32,
-    /// The table omits the protocol type of consumers and share groups.
+    /// The table omits the protocol type of consumers, share groups and streams groups.
     #[serde(skip)]
     shows_protocol_type: bool,
 }
@@ -56,7 +56,7 @@ impl GroupRow {
             lag: lag.value(),
             uncounted: lag.uncounted,
             coordinator: info.coordinator.get(),
-            shows_protocol_type: !info.is_of_consumers() && info.kind != GroupKind::Share,
+            shows_protocol_type: !info.assigns_partitions(),
         }
     }
 }

@@ -114,6 +114,10 @@ struct GroupJson<'a> {
     group: &'a str,
     state: Option<&'a str>,
     members: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    active_tasks: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    standby_tasks: Option<usize>,
     lag: Option<i64>,
     lag_age_ms: Option<u64>,
     uncounted: u64,
@@ -399,7 +403,12 @@ impl GroupRow {
         vec![
             self.name.clone(),
             or_dash(self.sample.state.as_ref()),
-            or_dash(self.sample.members),
+            match self.sample.members.zip(self.sample.tasks) {
+                Some((members, (active, standby))) => {
+                    format!("{members} ({}, {standby} standby)", count_of(active as u64, "task"))
+                }
+                None => or_dash(self.sample.members),
+            },
             match self.sample.lag {
                 TotalLag { counted: Some(lag), uncounted: more @ 1.., .. } => {
                     format!("{lag} (+{more}?)")
@@ -416,6 +425,8 @@ impl GroupRow {
             group: &self.name,
             state: self.sample.state.as_deref(),
             members: self.sample.members,
+            active_tasks: self.sample.tasks.map(|(active, _)| active),
+            standby_tasks: self.sample.tasks.map(|(_, standby)| standby),
             lag: self.sample.lag.value(),
             lag_age_ms: self.sample.lag_age_ms,
             uncounted: self.sample.lag.uncounted,
@@ -501,6 +512,7 @@ pub mod tests {
             let sample = GroupSample {
                 state: Some("Stable".to_owned()),
                 members: Some(1),
+                tasks: None,
                 lag,
                 lag_age_ms: Some(61_000),
                 committed,

@@ -14,6 +14,8 @@ use crate::cmd::screen::text::{elide, truncate};
 use crate::cmd::screen::{take_bottom, take_top};
 use crate::cmd::topic::replica_rows;
 
+const AWAITING_TOPIC: &str = "there is no topic yet: its replicas are shown once there is one";
+
 pub fn draw(frame: &mut Frame<'_>, dashboard: &Dashboard, view: &View) {
     let mut area = frame.area();
     if view.shows_help {
@@ -23,13 +25,15 @@ pub fn draw(frame: &mut Frame<'_>, dashboard: &Dashboard, view: &View) {
     let width = usize::from(area.width);
     let title = Line::styled(elide(&visible(&dashboard.title), width), Style::new().bold());
     frame.render_widget(title, take_top(&mut area, 2));
-    frame
-        .render_widget(Line::styled(key_help(view), Style::new().dim()), take_bottom(&mut area, 1));
+    frame.render_widget(
+        Line::styled(key_help(view, width), Style::new().dim()),
+        take_bottom(&mut area, 1),
+    );
 
-    let messages: Vec<&str> = [&view.message]
+    let awaited = if view.awaits_topic { AWAITING_TOPIC } else { "" };
+    let messages: Vec<&str> = [view.message.as_str(), awaited]
         .into_iter()
-        .chain(&dashboard.problems)
-        .map(String::as_str)
+        .chain(dashboard.problems.iter().map(String::as_str))
         .filter(|message| !message.is_empty())
         .collect();
     let messages = truncate(&visible(&messages.join("; ")), width);
@@ -103,7 +107,7 @@ fn draw_tables(frame: &mut Frame<'_>, mut area: Rect, dashboard: &Dashboard, vie
     groups.draw(frame, groups_area);
 }
 
-fn key_help(view: &View) -> String {
+fn key_help(view: &View, width: usize) -> String {
     let filter = visible(&view.filter);
     if view.is_editing_filter {
         return format!("/{filter}_  Enter confirm  Esc clear");
@@ -111,22 +115,33 @@ fn key_help(view: &View) -> String {
     if !filter.is_empty() {
         return format!("filter: {filter}  Esc clear  ? help  q quit");
     }
-    let keys = match view.active_table() {
-        Focus::Nodes => "↑ ↓ node  k kill  s start  p pause  r resume  t topics",
-        Focus::Topics => "↑ ↓ topic  Enter browse  v replicas  g groups",
-        Focus::Groups => "↑ ↓ scroll  t topics",
+    let mut keys = match view.active_table() {
+        Focus::Nodes => {
+            "↑ ↓ node  k kill  s start  p pause  r resume  v replicas  t topics  / filter"
+        }
+        Focus::Topics => "↑ ↓ topic  Enter browse  v replicas  g groups  / filter",
+        Focus::Groups => "↑ ↓ scroll  v replicas  t topics  / filter",
     };
-    format!("{keys}  / filter  ? help  q quit")
+    // The help page has the keys that do not fit.
+    loop {
+        let line = format!("{keys}  ? help  q quit");
+        match keys.rsplit_once("  ") {
+            Some((fewer, _)) if line.chars().count() > width => keys = fewer,
+            Some(_) | None => return line,
+        }
+    }
 }
 
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use crossterm::event::KeyCode;
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
 
     use super::super::dashboard::tests::{sample, topic};
     use super::*;
+    use crate::cmd::screen::Input;
 
     fn lines(dashboard: &Dashboard, view: &View, width: u16, height: u16) -> Vec<String> {
         let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
@@ -161,6 +176,32 @@ mod tests {
         assert_eq!(shown[12], "billing  Stable  1        50   20      1m1s");
         assert_eq!(shown[14], "node 2 was killed");
         assert!(shown[15].ends_with("q quit"));
+    }
+
+    #[test]
+    fn replicas_wait_for_the_first_topic() {
+        let press_v = |view: &mut View, dashboard: &Dashboard| {
+            view.handle(&Input::Key(KeyCode::Char('v')), dashboard);
+        };
+        let empty = Dashboard::default();
+        let mut view = View { has_node_actions: true, ..View::default() };
+        press_v(&mut view, &empty);
+        view.update(&empty);
+        let shown = lines(&empty, &view, 80, 16);
+        assert_eq!(shown[14], AWAITING_TOPIC);
+        assert!(shown[15].ends_with("v replicas  ? help  q quit"), "{shown:#?}");
+
+        let dashboard = Dashboard::new(None, &sample(1, vec![topic("orders", 1, 1, &[1])], &[]));
+        let mut cancelled = view.clone();
+        press_v(&mut cancelled, &empty);
+        cancelled.update(&dashboard);
+        assert_eq!(cancelled.replicas_of, None);
+
+        for _ in 0..2 {
+            view.update(&dashboard);
+            assert_eq!(view.replicas_of.as_deref(), Some("orders"));
+        }
+        assert_eq!(lines(&dashboard, &view, 80, 16)[14], "");
     }
 
     #[test]

@@ -266,6 +266,7 @@ async fn watch(
                     return Err(Failure::failed(Code::Failed, message).into());
                 };
                 dashboard = Dashboard::new(before.as_ref(), &sample);
+                view.update(&dashboard);
                 let shown = view.replicas_of.as_deref().and_then(|name| sample.topics.get(name));
                 if let Some(topic) = shown
                     && replica_fetches.is_empty()

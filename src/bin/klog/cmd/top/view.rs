@@ -55,6 +55,8 @@ pub struct View {
     pub shows_help: bool,
     /// The topic whose replicas are shown in place of the groups.
     pub replicas_of: Option<String>,
+    /// Whether the replicas were asked for before there was a topic.
+    pub awaits_topic: bool,
     /// The rows of that table.
     pub replicas: Vec<Vec<String>>,
 }
@@ -147,10 +149,18 @@ impl View {
         true
     }
 
+    /// Shows the replicas that the user is waiting for, once a topic exists.
+    pub fn update(&mut self, dashboard: &Dashboard) {
+        if self.awaits_topic && self.shown_topics(dashboard).next().is_some() {
+            self.toggle_replicas(dashboard);
+        }
+    }
+
     /// Without a selection it shows the first topic, so that the keys can still act on nodes.
     fn toggle_replicas(&mut self, dashboard: &Dashboard) {
         let selected = self.selected_topic(dashboard).map(|(_, topic)| topic);
         let name = selected.or(self.shown_topics(dashboard).next()).map(|topic| topic.name.clone());
+        self.awaits_topic = name.is_none() && !self.awaits_topic && self.replicas_of.is_none();
         self.replicas_of = name.filter(|name| self.replicas_of.as_ref() != Some(name));
         self.replicas.clear();
     }

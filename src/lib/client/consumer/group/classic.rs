@@ -290,6 +290,10 @@ impl ClassicProtocol {
                 ErrorCode::UnknownMemberId if has_old_static_id && self.member.epoch.is_none() => {
                     String::new()
                 }
+                code @ ErrorCode::InconsistentGroupProtocol => {
+                    self.member.end_session();
+                    return Err(self.member.refusal(code, None).await.into());
+                }
                 _ => return self.check(response.error_code).map(|()| response),
             };
             self.member.publish();

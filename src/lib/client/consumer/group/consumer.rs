@@ -254,6 +254,9 @@ impl ConsumerProtocol {
             code if is_fenced(code) && self.member.epoch.is_some() => {
                 return Err(Interrupt::Fenced);
             }
+            code @ ErrorCode::GroupIdNotFound if self.member.epoch.is_none() => {
+                return Err(self.member.refusal(code, response.error_message).await.into());
+            }
             code => return Err(self.member.error(code, response.error_message).into()),
         }
         self.on_response(response, sent_at);

@@ -15,6 +15,7 @@ mod classic;
 mod consumer;
 mod leave;
 mod member;
+mod refusal;
 mod select;
 
 use std::convert::Infallible;

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Restore;
-use crate::client::{AlterConfig, AlterOp, ClientError, concurrently};
+use crate::client::concurrently;
 use crate::tools::ToolError;
-use crate::tools::admin::topic_config::Configs;
-use crate::tools::backup::groups::fetch_configs;
+use crate::tools::admin::groups::add_configs;
 
 impl Restore<'_> {
     /// Returns one error for each group whose configs it could not set.
@@ -20,7 +19,8 @@ impl Restore<'_> {
                 wanted.insert(group, configs);
             }
         }
-        let requests = wanted.iter().map(|(group, configs)| self.add_configs(group, configs));
+        let requests =
+            wanted.iter().map(|(group, configs)| add_configs(self.to.client, group, configs));
         let mut errors = Vec::new();
         for (group, result) in wanted.keys().zip(self.to.wait(concurrently(requests))) {
             if let Err(error) = result {
@@ -29,19 +29,5 @@ impl Restore<'_> {
             }
         }
         errors
-    }
-
-    async fn add_configs(&self, group: &str, configs: &Configs) -> Result<(), ClientError> {
-        let own = fetch_configs(self.to.client, group).await?;
-        let missing = configs.iter().filter(|(name, _)| !own.contains_key(*name));
-        let change = |(name, value): (&String, &String)| AlterConfig {
-            name: name.clone(),
-            op: AlterOp::Set(value.clone()),
-        };
-        let changes = Vec::from_iter(missing.map(change));
-        if changes.is_empty() {
-            return Ok(());
-        }
-        self.to.client.admin().alter_group_configs(group, &changes, false).await
     }
 }

@@ -9,6 +9,7 @@ use crate::client::{
 };
 use crate::records::error::Context;
 use crate::records::text::{list_of, shell_quote};
+use crate::tools::admin::groups::{add_configs, fetch_configs};
 use crate::tools::admin::lag::share_group_error;
 use crate::tools::offset_map::OffsetMap;
 use crate::tools::offsets::Watermarks;
@@ -63,7 +64,10 @@ impl Mirror<'_> {
         self.to.wait(try_concurrently(groups.into_iter().map(async |(group, committed)| {
             match self.sync_group(group, &committed, checkpoints, &ends).await {
                 Ok(true) => {
-                    synced.borrow_mut().insert(group.clone());
+                    let is_first = synced.borrow_mut().insert(group.clone());
+                    if is_first && selected.get(group) == Some(&GroupKind::Streams) {
+                        self.copy_configs(group).await;
+                    }
                 }
                 Ok(false) => {}
                 Err(error) => self.skip_unless_retriable(Skipped::Group(group.clone()), error)?,
@@ -71,6 +75,19 @@ impl Mirror<'_> {
             Ok::<_, ToolError>(())
         })))?;
         fetched.and(listed)
+    }
+
+    /// Gives a streams group the configs that it lacks in the target. With this protocol, they
+    /// replace the application's own number of standby replicas and its timeouts.
+    async fn copy_configs(&self, group: &str) {
+        let copied = match fetch_configs(self.from.client, group).await {
+            Ok(configs) if configs.is_empty() => Ok(()),
+            Ok(configs) => add_configs(self.to.client, group, &configs).await,
+            Err(error) => Err(error),
+        };
+        if let Err(error) = copied {
+            self.reporter.warn(&format!("cannot copy the configs of group '{group}': {error}"));
+        }
     }
 
     /// Returns the groups that have offsets in the source, with those offsets, and the last error
