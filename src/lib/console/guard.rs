@@ -15,6 +15,7 @@ use super::error::{PageError, Result};
 use super::login::Gate;
 use super::request::{header_text, root_of};
 use super::{ConsoleConfig, PublicUrl, pages, render};
+use crate::net::http_server;
 
 const RESPONSE_HEADERS: [(&str, &str); 7] = [
     (
@@ -104,28 +105,21 @@ impl Guard {
     fn check_source(&self, request: &Request) -> Result<()> {
         let get = |name| header_text(request.headers(), name);
         // On other addresses any name may lead here, and authentication defeats DNS rebinding.
-        if self.is_loopback && !crate::net::http_server::is_local_host(request.headers()) {
+        if self.is_loopback && !http_server::is_local_host(request.headers()) {
             let message = "unexpected Host header: open the console as localhost or by its IP \
                  address, or start it with its public URL";
             return Err(PageError::forbidden(message));
         }
 
-        let is_own_origin = match get("origin") {
-            // A proxy may have replaced the Host header. Pages cannot set Sec-Fetch-Site.
-            Some(_) if get("sec-fetch-site").as_deref() == Some("same-origin") => true,
-            Some(origin) if self.public_url.as_ref().is_some_and(|url| url.origin == *origin) => {
-                true
-            }
-            Some(origin) => origin
-                .split_once("://")
-                .is_some_and(|(_, host)| Some(host) == get("host").as_deref()),
+        let public_origin = self.public_url.as_ref().map(|url| url.origin.as_str());
+        let is_own_origin = match http_server::is_own_origin(request.headers()) {
+            Some(is_own) => is_own || get("origin").as_deref() == public_origin,
             None => request.method().is_safe(),
         };
 
         // Other sites may link to a page, but may not load anything in the background.
-        let is_embedded =
-            matches!(get("sec-fetch-site").as_deref(), Some("cross-site" | "same-site"))
-                && get("sec-fetch-dest").as_deref() != Some("document");
+        let is_embedded = http_server::is_from_other_site(request.headers())
+            && get("sec-fetch-dest").as_deref() != Some("document");
         if !is_own_origin || is_embedded {
             return Err(PageError::forbidden(
                 "cross-origin request: the Origin header must match the Host header or the public \

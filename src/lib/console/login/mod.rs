@@ -4,7 +4,6 @@ mod config;
 mod secret;
 mod session;
 mod sessions;
-mod throttle;
 
 use std::io;
 use std::net::SocketAddr;
@@ -204,7 +203,7 @@ impl Caller {
     fn console(&self) -> &Arc<Console> {
         match self {
             Caller::Shared(console) => console,
-            Caller::User(session) => &session.console,
+            Caller::User(session) => &session.state,
         }
     }
 

@@ -6,13 +6,14 @@ use std::net::SocketAddr;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::json;
 use subtle::ConstantTimeEq as _;
 
 use crate::console::public_url::{PublicUrl, is_remote};
 use crate::console::render;
 use crate::console::request::header_text;
+use crate::net::http_server::credentials::Credentials;
 
 /// Where a browser keeps its secret. Scripts send theirs as a bearer token.
 pub enum Carrier {
@@ -51,7 +52,7 @@ impl Carrier {
     /// Returns everything in a request that may be a secret.
     pub fn presented(&self, headers: &HeaderMap) -> Vec<String> {
         let authorization = header_text(headers, "authorization").unwrap_or_default();
-        let mut secrets = Vec::from_iter(from_authorization(&authorization));
+        let mut secrets = Vec::from_iter(Credentials::parse(&authorization).map(|it| it.secret));
         if let Carrier::Cookie { name, .. } = self {
             let cookies = header_text(headers, "cookie").unwrap_or_default();
             let pairs = cookies.split(';').filter_map(|cookie| cookie.trim().split_once('='));
@@ -72,17 +73,4 @@ pub fn generate() -> io::Result<String> {
 /// Compares in constant time.
 pub fn matches(given: &str, secret: &str) -> bool {
     given.as_bytes().ct_eq(secret.as_bytes()).into()
-}
-
-fn from_authorization(header: &str) -> Option<String> {
-    let (scheme, value) = header.split_once(' ')?;
-    // The scheme is case-insensitive (RFC 9110, section 11.1).
-    match scheme.to_ascii_lowercase().as_str() {
-        "bearer" => Some(value.trim().to_owned()),
-        "basic" => {
-            let user_info = String::from_utf8(STANDARD.decode(value.trim()).ok()?).ok()?;
-            user_info.split_once(':').map(|(_, password)| password.to_owned())
-        }
-        _ => None,
-    }
 }

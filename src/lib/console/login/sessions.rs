@@ -3,21 +3,22 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use axum::http::StatusCode;
 use futures_util::future::BoxFuture;
 
 use super::secret;
-use super::session::{Session, authenticate};
-use super::throttle::Throttle;
+use super::session::{Session, authenticate, run};
 use crate::client::{AuthFailure, ClientError, Password};
 use crate::console::error::{PageError, Result};
 use crate::console::{Console, ConsoleConfig, lock};
+use crate::net::http_server::credentials::is_valid_login;
+use crate::net::http_server::throttle::Throttle;
 use crate::records::command_line::quote;
 
 /// Each session has its own connections, and samples the cluster while it is in use.
 const SESSIONS_MAX: usize = 100;
 /// A further session replaces the user's oldest, so that one user cannot fill the table.
 const SESSIONS_PER_USER_MAX: usize = 5;
-const NAME_BYTES_MAX: usize = 512;
 
 pub struct Sessions {
     /// Each session has a copy with its user's credentials. Nothing connects with this one.
@@ -52,15 +53,15 @@ impl Sessions {
             if user.is_empty() || password.is_empty() {
                 return Err(PageError::invalid("Enter your user name and password."));
             }
-            // NUL separates the fields of SASL/PLAIN, and the brokers log the name.
-            let is_name_valid = user.len() <= NAME_BYTES_MAX && !user.contains(char::is_control);
-            if !is_name_valid || password.contains('\0') {
+            if !is_valid_login(&user, &password) {
                 return Err(PageError::invalid(
                     "The user name is too long, or a field has a control character.",
                 ));
             }
 
-            let attempt = self.throttle.begin(&user).await?;
+            let attempt = self.throttle.begin(&user).await.map_err(|error| {
+                PageError::new(StatusCode::TOO_MANY_REQUESTS, "Too many attempts", error)
+            })?;
             let console = self.console_for(&user, password)?;
             let authenticated = authenticate(&console).await;
             // Nobody is signed in yet, so the errors do not name the brokers.
@@ -106,7 +107,7 @@ impl Sessions {
         let mut open = lock(&self.open);
         open.retain(|(_, session)| !session.has_ended());
         let sessions = open.iter().map(|(_, session)| session);
-        let own = Vec::from_iter(sessions.filter(|other| other.console.user() == console.user()));
+        let own = Vec::from_iter(sessions.filter(|other| other.state.user() == console.user()));
         if own.len() >= SESSIONS_PER_USER_MAX {
             own[0].end();
         } else if open.len() >= SESSIONS_MAX {
@@ -117,7 +118,7 @@ impl Sessions {
         }
         // The limit on scans applies to a user, however many sessions they open.
         if let Some(other) = own.first() {
-            console.scans = Arc::clone(&other.console.scans);
+            console.scans = Arc::clone(&other.state.scans);
         }
         let session = Arc::new(Session::new(console));
         open.push((secret.clone(), Arc::clone(&session)));
@@ -125,7 +126,7 @@ impl Sessions {
 
         let sessions = Arc::clone(self);
         tokio::spawn(async move {
-            session.run(sessions.lifetime).await;
+            run(&session, sessions.lifetime).await;
             lock(&sessions.open).retain(|(_, session)| !session.has_ended());
         });
         Ok(secret)

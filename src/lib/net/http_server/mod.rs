@@ -1,6 +1,9 @@
 //! Serves an axum router over HTTP/1, with optional TLS, timeouts, a connection limit and a
 //! graceful stop.
 
+pub mod credentials;
+pub mod session;
+pub mod throttle;
 mod tls;
 
 use std::convert::Infallible;
@@ -30,6 +33,7 @@ pub use tls::ServerTls;
 const HEAD_BYTES_MAX: usize = 64 << 10;
 /// How long a client may leave a response unread.
 const WRITE_TIMEOUT_MS: u32 = 60_000;
+const TIMED_OUT: &str = "the request timed out; if it was a change, its outcome is unknown\n";
 
 /// A connection with or without TLS.
 trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -79,6 +83,22 @@ pub fn is_local_host(headers: &HeaderMap) -> bool {
         || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
+/// Returns whether the `Origin` header is that of this server's own pages, or `None` without one.
+pub fn is_own_origin(headers: &HeaderMap) -> Option<bool> {
+    let origin = headers.get(header::ORIGIN)?.to_str().unwrap_or_default();
+    // A proxy may have replaced the Host header. Pages cannot set Sec-Fetch-Site.
+    if headers.get("sec-fetch-site").is_some_and(|site| site == "same-origin") {
+        return Some(true);
+    }
+    let hosts = origin.split_once("://").zip(headers.get(header::HOST));
+    Some(hosts.is_some_and(|((_, named), host)| host == named))
+}
+
+/// Returns whether a browser says that a page of another origin has caused the request.
+pub fn is_from_other_site(headers: &HeaderMap) -> bool {
+    headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site" || site == "same-site")
+}
+
 async fn serve_within(
     limits: Limits,
     mut listener: Acceptor,
@@ -122,11 +142,8 @@ async fn serve_connection(
     let router = TowerToHyperService::new(router);
     let service = service_fn(move |request| {
         let response = timeout(limits.handler_timeout, router.call(request));
-        let timed_out = |_| {
-            Ok::<_, Infallible>(
-                (StatusCode::SERVICE_UNAVAILABLE, "the request timed out\n").into_response(),
-            )
-        };
+        let timed_out =
+            |_| Ok::<_, Infallible>((StatusCode::SERVICE_UNAVAILABLE, TIMED_OUT).into_response());
         async move { response.await.unwrap_or_else(timed_out) }
     });
 

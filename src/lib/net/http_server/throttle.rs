@@ -1,15 +1,11 @@
 //! Slows down the guessing of passwords, for one user name and across all of them.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, timeout};
-
-use crate::console::error::{PageError, Result};
-use crate::console::lock;
 
 /// A failed attempt keeps its slot for [`FAILURE_DELAY`]. That limits the rate of all failures,
 /// and with [`FAILURES_KEPT`] the size of the table.
@@ -27,6 +23,15 @@ pub struct Throttle {
     slots: Semaphore,
     /// By the lowercase name, because a directory behind SASL/PLAIN may ignore case.
     failures: Mutex<HashMap<String, Failures>>,
+}
+
+/// Why a password may not be tried now.
+#[derive(Debug, thiserror::Error)]
+pub enum Throttled {
+    #[error("Too many sign-ins are in progress. Try again.")]
+    Busy,
+    #[error("Too many failed attempts. Try again in {seconds} s.")]
+    BackingOff { seconds: u64 },
 }
 
 struct Failures {
@@ -47,21 +52,22 @@ impl Throttle {
     }
 
     /// Waits for a slot. Fails if there is none, or if this name must wait.
-    pub async fn begin(&self, user: &str) -> Result<Attempt<'_>> {
-        let too_many =
-            |text: String| PageError::new(StatusCode::TOO_MANY_REQUESTS, "Too many attempts", text);
+    pub async fn begin(&self, user: &str) -> Result<Attempt<'_>, Throttled> {
         let Ok(Ok(slot)) = timeout(SLOT_TIMEOUT, self.slots.acquire()).await else {
-            return Err(too_many("Too many sign-ins are in progress. Try again.".to_owned()));
+            return Err(Throttled::Busy);
         };
         let name = user.to_lowercase();
-        let mut failures = lock(&self.failures);
+        let mut failures = self.failures();
         failures.retain(|_, failures| failures.last.elapsed() < FAILURES_KEPT);
         let wait = failures.get(&name).map_or(Duration::ZERO, Failures::remaining_backoff);
         if !wait.is_zero() {
-            let seconds = wait.as_secs() + 1;
-            return Err(too_many(format!("Too many failed attempts. Try again in {seconds} s.")));
+            return Err(Throttled::BackingOff { seconds: wait.as_secs() + 1 });
         }
         Ok(Attempt { throttle: self, name, _slot: slot })
+    }
+
+    fn failures(&self) -> MutexGuard<'_, HashMap<String, Failures>> {
+        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -77,7 +83,7 @@ impl Failures {
 
 impl Attempt<'_> {
     pub fn succeed(self) {
-        lock(&self.throttle.failures).remove(&self.name);
+        self.throttle.failures().remove(&self.name);
     }
 
     pub async fn fail(self) {
@@ -86,7 +92,7 @@ impl Attempt<'_> {
     }
 
     fn record_failure(&self) {
-        let mut failures = lock(&self.throttle.failures);
+        let mut failures = self.throttle.failures();
         let earlier = failures.get(&self.name).map_or(0, |failures| failures.count);
         let count = earlier.saturating_add(1);
         failures.insert(self.name.clone(), Failures { count, last: Instant::now() });
