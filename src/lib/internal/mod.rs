@@ -530,6 +530,13 @@ pub mod protocol {
             pub use crate::protocol::api::k77_share_group_describe::ShareGroupDescribeRequest;
         }
 
+        pub mod k88_streams_group_heartbeat {
+            pub use crate::protocol::api::k88_streams_group_heartbeat::{
+                Endpoint, RequestSubtopology, RequestTopology, StreamsGroupHeartbeatRequest,
+                TaskIds, TopicInfo,
+            };
+        }
+
         pub mod k78_share_fetch {
             pub use crate::protocol::api::k78_share_fetch::{
                 AcknowledgementBatch, RequestPartition, RequestTopic, ShareFetchRequest,
