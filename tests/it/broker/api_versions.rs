@@ -17,6 +17,7 @@ fn named(name: &str, version: &str) -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: name.to_owned(),
         client_software_version: version.to_owned(),
+        ..Default::default()
     }
 }
 
@@ -86,13 +87,13 @@ fn ranges_include_versions_that_clients_assume() {
 }
 
 #[test]
-fn ranges_match_kafka_4_3() {
+fn ranges_match_kafka_4_4() {
     for range in ranges(&Node::start()) {
         let key = ApiKey::try_from(range.api_key).unwrap();
         let (mut first, mut last) = key.versions();
         match key {
             // Old librdkafka compresses only if Produce v0 is advertised. InitProducerId v6 is not
-            // stable in Kafka 4.3.
+            // stable in Kafka 4.4.
             ApiKey::Produce => first = 0,
             ApiKey::InitProducerId => last = 5,
             _ => (),
@@ -136,7 +137,7 @@ fn response_header_is_v0_in_every_version() {
 #[test]
 fn unsupported_version_gets_a_v0_response_with_the_supported_range() {
     let node = Node::start();
-    for version in [5, 99, -1] {
+    for version in [6, 99, -1] {
         let mut raw = RawConnection::connect(node.address()).unwrap();
         // The broker cannot know the body format of a future version.
         let mut frame = header(18, version, 5, true);
@@ -145,7 +146,7 @@ fn unsupported_version_gets_a_v0_response_with_the_supported_range() {
         let response = raw.read_frame().unwrap().unwrap();
         let mut expected = 5i32.to_be_bytes().to_vec();
         expected.extend(ErrorCode::UnsupportedVersion.code().to_be_bytes());
-        expected.extend([0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
+        expected.extend([0, 0, 0, 1, 0, 18, 0, 0, 0, 5]);
         assert_eq!(response, expected, "v{version}");
         // The client retries on the same connection.
         assert_eq!(raw.call(0, &ApiVersionsRequest::default()).error_code, 0);

@@ -73,7 +73,11 @@ fn stage(
         group_id: GROUP.into(),
         producer_id: producer.id,
         producer_epoch: producer.epoch,
-        topics: vec![k28::RequestTopic { name: TOPIC.into(), partitions: vec![partition] }],
+        topics: vec![k28::RequestTopic {
+            name: TOPIC.into(),
+            partitions: vec![partition],
+            ..Default::default()
+        }],
         ..Default::default()
     };
     conn.call(version, &request).topics[0].partitions[0].error_code.into()

@@ -27,6 +27,7 @@ fn node_advertising(api: ApiKey, version_max: Option<i16>) -> ProxiedNode {
         &ApiVersionsRequest {
             client_software_name: "a".to_owned(),
             client_software_version: "1".to_owned(),
+            ..Default::default()
         },
     );
     offer.api_keys.retain_mut(|key| {
@@ -97,6 +98,7 @@ fn no_command_needs_an_old_api_version() {
     let request = ApiVersionsRequest {
         client_software_name: "a".to_owned(),
         client_software_version: "1".to_owned(),
+        ..Default::default()
     };
     let mut offer = RawConnection::connect(from.node.address()).unwrap().call(3, &request);
     for key in &mut offer.api_keys {

@@ -22,6 +22,7 @@ fn broker(is_offered: impl Fn(i16) -> bool) -> ProxiedNode {
     let request = ApiVersionsRequest {
         client_software_name: "a".to_owned(),
         client_software_version: "1".to_owned(),
+        ..Default::default()
     };
     let mut versions = RawConnection::connect(broker.node.address()).unwrap().call(3, &request);
     versions.api_keys.retain(|api| is_offered(api.api_key));

@@ -240,6 +240,7 @@ fn group_delete_succeeds_only_if_the_broker_confirms() {
     let results = vec![k42::ResponseResult {
         group_id: "typo".to_owned(),
         error_code: ErrorCode::CoordinatorLoadInProgress.code(),
+        error_message: None,
     }];
     proxy.mock_next::<DeleteGroupsRequest>(
         1,

@@ -453,6 +453,7 @@ fn cluster_without_transactions_is_an_error() {
     let request = ApiVersionsRequest {
         client_software_name: "a".to_owned(),
         client_software_version: "1".to_owned(),
+        ..Default::default()
     };
     let mut versions = RawConnection::connect(broker.node.address()).unwrap().call(3, &request);
     versions.api_keys.retain(|api| api.api_key != ApiKey::InitProducerId.number());

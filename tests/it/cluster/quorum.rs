@@ -303,6 +303,7 @@ async fn stopped_node_is_listed_only_to_librdkafka_and_only_with_transactions() 
             &ApiVersionsRequest {
                 client_software_name: software.into(),
                 client_software_version: version.into(),
+                ..Default::default()
             },
         );
         conn.call(12, &MetadataRequest::default())

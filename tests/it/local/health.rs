@@ -101,6 +101,7 @@ fn old_brokers_can_be_healthy() {
     let request = ApiVersionsRequest {
         client_software_name: "a".to_owned(),
         client_software_version: "1".to_owned(),
+        ..Default::default()
     };
     let mut offer = RawConnection::connect(proxy.node.address()).unwrap().call(3, &request);
     let lacking = [ApiKey::DescribeQuorum, ApiKey::DescribeCluster, ApiKey::DescribeLogDirs];

@@ -243,6 +243,7 @@ fn client_over_its_quota_is_throttled() {
         &ApiVersionsRequest {
             client_software_name: "a".into(),
             client_software_version: "1".into(),
+            ..Default::default()
         },
     );
     let pause = Duration::from_millis(message.unsigned_abs().into());
@@ -256,6 +257,7 @@ fn client_over_its_quota_is_throttled() {
         &ApiVersionsRequest {
             client_software_name: "a".into(),
             client_software_version: "1".into(),
+            ..Default::default()
         },
     );
     assert!(started.elapsed() >= Duration::from_millis(50));
@@ -517,6 +519,7 @@ fn clients_authenticate_with_each_sasl_mechanism() {
         &ApiVersionsRequest {
             client_software_name: "a".into(),
             client_software_version: "1".into(),
+            ..Default::default()
         },
     );
     raw.send(7, &CreateTopicsRequest::default()).unwrap();
@@ -766,6 +769,7 @@ fn unauthenticated_requests_are_limited_and_not_charged_to_a_quota() {
     let request = ApiVersionsRequest {
         client_software_name: "a".into(),
         client_software_version: "1".into(),
+        ..Default::default()
     };
     for _ in 0..klog::internal::types::limits::LOGIN_MESSAGES_MAX {
         assert_eq!(raw.call(4, &request).throttle_time_ms, 0);

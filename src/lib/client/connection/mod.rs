@@ -473,15 +473,16 @@ pub(super) fn api_versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest {
         client_software_name: "klog".to_owned(),
         client_software_version: env!("CARGO_PKG_VERSION").to_owned(),
+        ..ApiVersionsRequest::default()
     }
 }
 
-/// OffsetFetch 10 identifies topics only by id, and InitProducerId 6 needs an unreleased broker
-/// feature.
+/// OffsetFetch 10 and TxnOffsetCommit 6 identify topics only by id, and InitProducerId 6 needs an
+/// unreleased broker feature.
 fn highest_usable_version(api: ApiKey) -> i16 {
     if api == ApiKey::OffsetFetch {
         9
-    } else if api == ApiKey::InitProducerId {
+    } else if matches!(api, ApiKey::InitProducerId | ApiKey::TxnOffsetCommit) {
         5
     } else {
         i16::MAX

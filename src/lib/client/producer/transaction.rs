@@ -496,6 +496,7 @@ impl Transactions {
         let topic = |(name, partitions): (String, Vec<(i32, CommittedOffset)>)| CommitTopic {
             name,
             partitions: partitions.into_iter().map(partition).collect(),
+            ..CommitTopic::default()
         };
         TxnOffsetCommitRequest {
             transactional_id: self.id.clone(),

@@ -1,14 +1,16 @@
-//! Key 18, ApiVersions: versions 0-4, flexible from 3.
+//! Key 18, ApiVersions: versions 0-5, flexible from 3.
 
 use crate::protocol::codec::message;
 
 message! {
-    /// The ApiVersions request, versions 0-4.
+    /// The ApiVersions request, versions 0-5.
     ApiVersionsRequest {
         client_software_name: String => 3..,
         client_software_version: String => 3..,
+        cluster_id: Option<String> => 5..; null 5..,
+        node_id: i32 => 5..; default -1,
     }
-    /// The ApiVersions response, versions 0-4.
+    /// The ApiVersions response, versions 0-5.
     ApiVersionsResponse {
         error_code: i16 => 0..,
         api_keys: Vec<ResponseApiKey> => 0..,

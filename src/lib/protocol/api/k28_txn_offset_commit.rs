@@ -1,9 +1,10 @@
-//! Key 28, TxnOffsetCommit: versions 0-5, flexible from 3.
+//! Key 28, TxnOffsetCommit: versions 0-6, flexible from 3.
 
 use crate::protocol::codec::message;
+use crate::types::Uuid;
 
 message! {
-    /// The TxnOffsetCommit request, versions 0-5.
+    /// The TxnOffsetCommit request, versions 0-6.
     TxnOffsetCommitRequest {
         transactional_id: String => 0..,
         group_id: String => 0..,
@@ -16,7 +17,8 @@ message! {
     }
     /// Part of the TxnOffsetCommit request.
     RequestTopic {
-        name: String => 0..,
+        name: String => 0..=5,
+        topic_id: Uuid => 6..,
         partitions: Vec<RequestPartition> => 0..,
     }
     /// Part of the TxnOffsetCommit request.
@@ -26,14 +28,15 @@ message! {
         committed_leader_epoch: i32 => 2..; default -1,
         committed_metadata: Option<String> => 0..; null 0..,
     }
-    /// The TxnOffsetCommit response, versions 0-5.
+    /// The TxnOffsetCommit response, versions 0-6.
     TxnOffsetCommitResponse {
         throttle_time_ms: i32 => 0..,
         topics: Vec<ResponseTopic> => 0..,
     }
     /// Part of the TxnOffsetCommit response.
     ResponseTopic {
-        name: String => 0..,
+        name: String => 0..=5,
+        topic_id: Uuid => 6..,
         partitions: Vec<ResponsePartition> => 0..,
     }
     /// Part of the TxnOffsetCommit response.

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::api::node::Node;
 use crate::broker::coordinator::group::{
@@ -10,11 +11,12 @@ use crate::broker::coordinator::group::{
     OffsetToCommit, Reply, Ticket,
 };
 use crate::broker::error::Unavailable;
-use crate::broker::storage::partitions::Topic;
+use crate::broker::storage::partitions::{Table, Topic};
 use crate::broker::to_wire;
 use crate::host;
 use crate::protocol::error::ErrorCode;
-use crate::types::{LeaderEpoch, PartitionIndex, TopicPartition, WallMs};
+use crate::security::AclOperation;
+use crate::types::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition, WallMs};
 
 /// The error message if `group.coordinator.rebalance.protocols` does not include `consumer`.
 pub const NOT_SERVED: &str = "The consumer group protocol is disabled on this broker \
@@ -51,6 +53,23 @@ pub fn partition_of(topic: Option<&Arc<Topic>>, index: i32) -> Option<TopicParti
     let partition = PartitionIndex::new(index)?;
     (usize::try_from(index).ok()? < topic.partitions.len())
         .then(|| TopicPartition { topic: topic.name.clone(), partition })
+}
+
+/// Authorizes and looks up the topic of a commit, by `id` if the request's version has one. An
+/// unknown id has no name to authorize.
+pub fn committed_topic<'a>(
+    cx: &Context,
+    table: &'a Table,
+    name: &str,
+    id: Option<TopicId>,
+) -> Result<&'a Arc<Topic>, ErrorCode> {
+    let Some(id) = id else {
+        cx.may(AclOperation::Read, AclResource::Topic(name))?;
+        return table.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition);
+    };
+    let topic = table.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+    cx.may(AclOperation::Read, AclResource::Topic(topic.name.as_str()))?;
+    Ok(topic)
 }
 
 /// Builds an offset to commit, or returns `None` if the partition does not exist. The coordinator

@@ -1,18 +1,15 @@
 //! Key 8, OffsetCommit: stores a group's offsets.
 
-use std::sync::Arc;
-
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::coordinator::group::{CommitOffsets, MemberRef, OffsetToCommit};
-use crate::broker::storage::partitions::{Table, Topic};
 use crate::protocol::api::k08_offset_commit::{
-    OffsetCommitRequest, OffsetCommitResponse, RequestTopic, ResponsePartition, ResponseTopic,
+    OffsetCommitRequest, OffsetCommitResponse, ResponsePartition, ResponseTopic,
 };
 use crate::protocol::error::ErrorCode;
 use crate::security::AclOperation;
 
-use super::groups::{commit_codes, commit_event, member_identity, to_commit};
+use super::groups::{commit_codes, commit_event, committed_topic, member_identity, to_commit};
 use super::restored::{record_removed_member, remove_impossible_offsets};
 
 /// First version that names topics by id.
@@ -32,10 +29,8 @@ pub async fn handle(
     let mut positions = Vec::new();
     let authorized = cx.may(AclOperation::Read, AclResource::Group(&request.group_id));
     for (topic_position, requested) in std::mem::take(&mut request.topics).into_iter().enumerate() {
-        let topic = match authorized {
-            Ok(()) => find_topic(cx, &table, version, &requested),
-            Err(code) => Err(code),
-        };
+        let id = (version >= IDS_FROM).then_some(requested.topic_id);
+        let topic = authorized.and_then(|()| committed_topic(cx, &table, &requested.name, id));
         // The result of the commit replaces this code for each partition that exists.
         let error_code = topic.err().unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
@@ -72,22 +67,6 @@ pub async fn handle(
         }
     }
     OffsetCommitResponse { topics, ..OffsetCommitResponse::default() }
-}
-
-/// Authorizes and looks up a topic. An unknown topic id has no name to authorize.
-fn find_topic<'a>(
-    cx: &Context,
-    table: &'a Table,
-    version: i16,
-    requested: &RequestTopic,
-) -> Result<&'a Arc<Topic>, ErrorCode> {
-    if version < IDS_FROM {
-        cx.may(AclOperation::Read, AclResource::Topic(&requested.name))?;
-        return table.topic(&requested.name).ok_or(ErrorCode::UnknownTopicOrPartition);
-    }
-    let topic = table.topic_by_id(requested.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-    cx.may(AclOperation::Read, AclResource::Topic(topic.name.as_str()))?;
-    Ok(topic)
 }
 
 /// Passes the offsets to the coordinator. Returns one code for each entry that remains in

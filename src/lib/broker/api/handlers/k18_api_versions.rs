@@ -12,21 +12,15 @@ use crate::protocol::error::ErrorCode;
 /// First version with the client's software name in the request and features in the response.
 const FEATURES_FROM: i16 = 3;
 
-/// Lists all supported APIs. An invalid software name or version gets INVALID_REQUEST.
+/// Lists all supported APIs.
 pub async fn handle(
     cx: &Context,
     version: i16,
     request: ApiVersionsRequest,
     served: &[ResponseApiKey],
 ) -> ApiVersionsResponse {
-    let named = [&request.client_software_name, &request.client_software_version]
-        .into_iter()
-        .all(|text| is_software_word(text));
-    if version >= FEATURES_FROM && !named {
-        return ApiVersionsResponse {
-            error_code: ErrorCode::InvalidRequest.code(),
-            ..ApiVersionsResponse::default()
-        };
+    if let Err(code) = validate(cx, version, &request) {
+        return ApiVersionsResponse { error_code: code.code(), ..ApiVersionsResponse::default() };
     }
 
     // Some clients that wrap librdkafka have their own name, and mention it only in their version.
@@ -57,6 +51,23 @@ pub fn unknown_version(own_range: &ResponseApiKey) -> ApiVersionsResponse {
         error_code: ErrorCode::UnsupportedVersion.code(),
         api_keys: vec![own_range.clone()],
         ..ApiVersionsResponse::default()
+    }
+}
+
+/// Checks the software name, and that this is the node that the client expects (KIP-1242).
+fn validate(cx: &Context, version: i16, request: &ApiVersionsRequest) -> Result<(), ErrorCode> {
+    let is_named = is_software_word(&request.client_software_name)
+        && is_software_word(&request.client_software_version);
+    let has_node_id = request.node_id != -1;
+    if (version >= FEATURES_FROM && !is_named) || request.cluster_id.is_some() != has_node_id {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let Some(cluster_id) = &request.cluster_id else { return Ok(()) };
+    let own_cluster_id = cx.node.metadata.reported_cluster_id(&cx.node.image());
+    if *cluster_id == own_cluster_id && request.node_id == cx.node.id().get() {
+        Ok(())
+    } else {
+        Err(ErrorCode::RebootstrapRequired)
     }
 }
 

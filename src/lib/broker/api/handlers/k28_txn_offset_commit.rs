@@ -1,13 +1,10 @@
 //! Key 28, TxnOffsetCommit: stores group offsets that take effect when the producer's transaction
 //! commits (KIP-98, KIP-447).
 
-use std::sync::Arc;
-
 use crate::broker::api::authorization::AclResource;
 use crate::broker::api::context::Context;
 use crate::broker::coordinator::group::{CommitOffsets, OffsetToCommit};
 use crate::broker::drivers::txn::{InTxn, producer_error_code};
-use crate::broker::storage::partitions::{Table, Topic};
 use crate::broker::to_wire;
 use crate::protocol::api::k28_txn_offset_commit::{
     ResponsePartition, ResponseTopic, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
@@ -16,7 +13,7 @@ use crate::protocol::error::ErrorCode;
 use crate::protocol::records::ProducerStamp;
 use crate::security::AclOperation;
 
-use super::groups::{commit_codes, commit_event, member_identity, to_commit};
+use super::groups::{commit_codes, commit_event, committed_topic, member_identity, to_commit};
 use super::restored::{ensure_transactions_topic, remove_impossible_offsets};
 
 /// First version whose clients understand TRANSACTION_ABORTABLE (KIP-890).
@@ -24,6 +21,9 @@ const ABORTABLE_VERSION: i16 = 4;
 /// First version in which the broker adds the offsets partition to the transaction for the client
 /// (KIP-890).
 const ADDING_VERSION: i16 = 5;
+/// First version that names topics by id, and has distinct errors for an unknown group and a stale
+/// member epoch (KIP-1319).
+const IDS_FROM: i16 = 6;
 
 /// Stores the valid offsets as pending. Each partition gets its own result.
 pub async fn handle(
@@ -37,10 +37,8 @@ pub async fn handle(
     let mut positions = Vec::new();
     let authorized = authorize(cx, &request);
     for (topic_position, requested) in request.topics.iter().enumerate() {
-        let topic = match authorized {
-            Ok(()) => find_topic(cx, &table, &requested.name),
-            Err(code) => Err(code),
-        };
+        let id = (version >= IDS_FROM).then_some(requested.topic_id);
+        let topic = authorized.and_then(|()| committed_topic(cx, &table, &requested.name, id));
         // The result of the commit replaces this code for each partition that exists.
         let error_code = topic.err().unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
         let mut partitions = Vec::with_capacity(requested.partitions.len());
@@ -58,7 +56,11 @@ pub async fn handle(
                 offsets.push(offset);
             }
         }
-        topics.push(ResponseTopic { name: requested.name.clone(), partitions });
+        topics.push(ResponseTopic {
+            name: requested.name.clone(),
+            topic_id: requested.topic_id,
+            partitions,
+        });
     }
 
     if !offsets.is_empty() {
@@ -75,12 +77,6 @@ pub async fn handle(
 fn authorize(cx: &Context, request: &TxnOffsetCommitRequest) -> Result<(), ErrorCode> {
     cx.may(AclOperation::Write, AclResource::Transaction(&request.transactional_id))?;
     cx.may(AclOperation::Read, AclResource::Group(&request.group_id))
-}
-
-/// Authorizes and looks up a topic.
-fn find_topic<'a>(cx: &Context, table: &'a Table, name: &str) -> Result<&'a Arc<Topic>, ErrorCode> {
-    cx.may(AclOperation::Read, AclResource::Topic(name))?;
-    table.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)
 }
 
 /// Verifies the transaction and stores the offsets. Returns one code for each entry that remains in
@@ -128,7 +124,7 @@ async fn stage(
             request.group_instance_id.as_deref(),
             request.generation_id,
         ),
-        knows_missing_groups: false,
+        knows_missing_groups: version >= IDS_FROM,
         retention_ms: None,
         producer_id: Some(producer.id),
         offsets,

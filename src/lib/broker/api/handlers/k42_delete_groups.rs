@@ -36,7 +36,7 @@ pub async fn handle(
                 Err(unavailable) => to_wire::unavailable(unavailable).code(),
             },
         };
-        results.push(ResponseResult { group_id, error_code });
+        results.push(ResponseResult { group_id, error_code, error_message: None });
     }
     DeleteGroupsResponse { results, ..DeleteGroupsResponse::default() }
 }
