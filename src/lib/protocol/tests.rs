@@ -103,7 +103,7 @@ fn every_message_round_trips_through_the_oracle() {
         .map(|(api, side, number)| format!("{} {side} v{number}", api.name()))
         .collect();
     assert_eq!(unknown, NOT_IN_THE_ORACLE);
-    assert_eq!(compared.compared, 521, "messages times versions");
+    assert_eq!(compared.compared, 527, "messages times versions");
 }
 
 /// An encoded sample message, with a function that decodes and re-encodes variations of it.

@@ -206,7 +206,7 @@ layouts! { |request, response, walk|
         };
     k28_txn_offset_commit::TxnOffsetCommitRequest: TXN | GROUP | PARTITIONS => {
         walk.txn(Some(&request.transactional_id)).group(&request.group_id);
-        partitions!(walk, request.topics => response.topics, [name => name;],
+        partitions!(walk, request.topics => response.topics, [name => name; topic_id],
             partitions.partition_index => partitions.partition_index, error_code);
     };
     k34_alter_replica_log_dirs::AlterReplicaLogDirsRequest: PARTITIONS =>

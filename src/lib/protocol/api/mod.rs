@@ -247,7 +247,7 @@ apis! {
     15 DescribeGroups k15_describe_groups DescribeGroupsRequest DescribeGroupsResponse 0..=6 flexible 5;
     16 ListGroups k16_list_groups ListGroupsRequest ListGroupsResponse 0..=5 flexible 3;
     17 SaslHandshake k17_sasl_handshake SaslHandshakeRequest SaslHandshakeResponse 0..=1 flexible never;
-    18 ApiVersions k18_api_versions ApiVersionsRequest ApiVersionsResponse 0..=4 flexible 3;
+    18 ApiVersions k18_api_versions ApiVersionsRequest ApiVersionsResponse 0..=5 flexible 3;
     19 CreateTopics k19_create_topics CreateTopicsRequest CreateTopicsResponse 2..=7 flexible 5 beyond;
     20 DeleteTopics k20_delete_topics DeleteTopicsRequest DeleteTopicsResponse 1..=6 flexible 4;
     21 DeleteRecords k21_delete_records DeleteRecordsRequest DeleteRecordsResponse 0..=2 flexible 2;
@@ -257,7 +257,7 @@ apis! {
     25 AddOffsetsToTxn k25_add_offsets_to_txn AddOffsetsToTxnRequest AddOffsetsToTxnResponse 0..=4 flexible 3;
     26 EndTxn k26_end_txn EndTxnRequest EndTxnResponse 0..=5 flexible 3;
     27 WriteTxnMarkers k27_write_txn_markers WriteTxnMarkersRequest WriteTxnMarkersResponse 1..=2 flexible 1;
-    28 TxnOffsetCommit k28_txn_offset_commit TxnOffsetCommitRequest TxnOffsetCommitResponse 0..=5 flexible 3 beyond;
+    28 TxnOffsetCommit k28_txn_offset_commit TxnOffsetCommitRequest TxnOffsetCommitResponse 0..=6 flexible 3 beyond;
     29 DescribeAcls k29_describe_acls DescribeAclsRequest DescribeAclsResponse 1..=3 flexible 2;
     30 CreateAcls k30_create_acls CreateAclsRequest CreateAclsResponse 1..=3 flexible 2;
     31 DeleteAcls k31_delete_acls DeleteAclsRequest DeleteAclsResponse 1..=3 flexible 2;
@@ -267,7 +267,7 @@ apis! {
     35 DescribeLogDirs k35_describe_log_dirs DescribeLogDirsRequest DescribeLogDirsResponse 1..=5 flexible 2;
     36 SaslAuthenticate k36_sasl_authenticate SaslAuthenticateRequest SaslAuthenticateResponse 0..=2 flexible 2;
     37 CreatePartitions k37_create_partitions CreatePartitionsRequest CreatePartitionsResponse 0..=3 flexible 2;
-    42 DeleteGroups k42_delete_groups DeleteGroupsRequest DeleteGroupsResponse 0..=2 flexible 2;
+    42 DeleteGroups k42_delete_groups DeleteGroupsRequest DeleteGroupsResponse 0..=3 flexible 2;
     43 ElectLeaders k43_elect_leaders ElectLeadersRequest ElectLeadersResponse 0..=2 flexible 2 beyond;
     44 IncrementalAlterConfigs k44_incremental_alter_configs IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse 0..=1 flexible 1;
     45 AlterPartitionReassignments k45_alter_partition_reassignments AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse 0..=1 flexible 0;

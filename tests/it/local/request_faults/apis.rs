@@ -105,7 +105,7 @@ const INNERMOST: &[Row] = rows! { |r, v, id|
         => r.markers[0].topics[0].partitions[0].error_code;
     k28_txn_offset_commit::TxnOffsetCommitRequest {
         (r.transactional_id, r.group_id) = (name(), name());
-        topic!(r.topics, partitions, name = name());
+        topic!(r.topics, partitions, name = name(), topic_id = id);
     } => r.topics[0].partitions[0].error_code;
     k29_describe_acls::DescribeAclsRequest {} => r.error_code;
     k30_create_acls::CreateAclsRequest { add(&mut r.creations); } => r.results[0].error_code;

@@ -96,7 +96,7 @@ served! {
         DescribeGroups k15_describe_groups 0..=6;
         ListGroups k16_list_groups 0..=5;
         SaslHandshake k17_sasl_handshake 0..=1;
-        ApiVersions k18_api_versions 0..=4, SERVED;
+        ApiVersions k18_api_versions 0..=5, SERVED;
         CreateTopics k19_create_topics 2..=7;
         DeleteTopics k20_delete_topics 1..=6;
         DeleteRecords k21_delete_records 0..=2;
@@ -106,7 +106,7 @@ served! {
         AddOffsetsToTxn k25_add_offsets_to_txn 0..=4;
         EndTxn k26_end_txn 0..=5;
         WriteTxnMarkers k27_write_txn_markers 1..=2;
-        TxnOffsetCommit k28_txn_offset_commit 0..=5;
+        TxnOffsetCommit k28_txn_offset_commit 0..=6;
         DescribeAcls k29_describe_acls 1..=3;
         CreateAcls k30_create_acls 1..=3;
         DeleteAcls k31_delete_acls 1..=3;
@@ -116,7 +116,7 @@ served! {
         DescribeLogDirs k35_describe_log_dirs 1..=5;
         SaslAuthenticate k36_sasl_authenticate 0..=2;
         CreatePartitions k37_create_partitions 0..=3;
-        DeleteGroups k42_delete_groups 0..=2;
+        DeleteGroups k42_delete_groups 0..=3;
         ElectLeaders k43_elect_leaders 0..=2;
         IncrementalAlterConfigs k44_incremental_alter_configs 0..=1;
         AlterPartitionReassignments k45_alter_partition_reassignments 0..=1;
