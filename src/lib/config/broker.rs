@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use super::keys::{RACK_AWARE, Scope, key, keys};
 use super::layers::Layers;
 use super::reader::ConfigReader;
+use super::streams::StreamsConfig;
 use super::value::{Value, address_counts};
 use super::{ConfigError, Settings, TopicConfig};
 use crate::types::{host_addresses, limits};
@@ -15,9 +16,18 @@ use crate::types::{host_addresses, limits};
 /// - The election timeout is shorter. The quorum leader sends heartbeats ten times as often as
 ///   Kafka's voters fetch, so a failed leader can be detected sooner.
 /// - There is no initial rebalance delay, so that a new consumer group does not make a developer
-///   wait.
-const KLOG_DEFAULTS: [(&str, &str); 2] =
-    [("controller.quorum.election.timeout.ms", "500"), ("group.initial.rebalance.delay.ms", "0")];
+///   wait. The same holds for a streams group.
+/// - Members of streams groups send heartbeats more often. They learn of a new assignment only in
+///   a response, so tasks that change their owner pause for up to one interval.
+const KLOG_DEFAULTS: [(&str, &str); 5] = [
+    ("controller.quorum.election.timeout.ms", "500"),
+    ("group.initial.rebalance.delay.ms", "0"),
+    (STREAMS_HEARTBEAT, "1000"),
+    ("group.streams.initial.rebalance.delay.ms", "0"),
+    (STREAMS_HEARTBEAT_MIN, "500"),
+];
+const STREAMS_HEARTBEAT: &str = "group.streams.heartbeat.interval.ms";
+const STREAMS_HEARTBEAT_MIN: &str = "group.streams.min.heartbeat.interval.ms";
 
 /// The memory limits that default to an eighth of the memory each on a small machine. Several nodes
 /// may share one container.
@@ -114,6 +124,10 @@ pub struct BrokerConfig {
     pub group_members_max: usize,
     /// The config of consumer groups (KIP-848).
     pub group_consumer: GroupConsumerConfig,
+    /// Whether the streams group protocol (KIP-1071) is enabled.
+    pub group_streams_served: bool,
+    /// The maximum number of members in a streams group.
+    pub group_streams_members_max: usize,
     /// The maximum length of the metadata of a committed offset, in characters.
     pub offset_metadata_max: usize,
     /// How long the committed offsets of an empty group are kept.
@@ -257,6 +271,11 @@ impl BrokerConfig {
     pub fn fixed(set: &Settings) -> Settings {
         let mut fixed: Settings =
             KLOG_DEFAULTS.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        // A minimum from a Kafka config may be above klog's interval. Kafka's then applies.
+        let ms = |settings: &Settings, name| settings.get(name)?.trim().parse::<u64>().ok();
+        if ms(set, STREAMS_HEARTBEAT_MIN) > ms(&fixed, STREAMS_HEARTBEAT) {
+            fixed.remove(STREAMS_HEARTBEAT);
+        }
         fixed.extend(set.iter().map(|(name, value)| (name.clone(), value.clone())));
         fixed
     }
@@ -306,6 +325,8 @@ impl BrokerConfig {
             })?;
         }
         super::share::ShareConfig::check(&layers, &none)?;
+        let with_defaults = Layers { fixed: &BrokerConfig::fixed(set), ..layers };
+        StreamsConfig { layers: &with_defaults, own: &none }.check()?;
         GroupConsumerConfig::check_together(&layers, &none)
     }
 
@@ -407,6 +428,11 @@ impl BrokerConfig {
             group_session_ms_max: reader.int("group.max.session.timeout.ms"),
             group_members_max: reader.count("group.max.size"),
             group_consumer: GroupConsumerConfig::read(&reader),
+            group_streams_served: reader
+                .list("group.coordinator.rebalance.protocols")
+                .iter()
+                .any(|protocol| protocol == "streams"),
+            group_streams_members_max: reader.count("group.streams.max.size"),
             offset_metadata_max: reader.count("offset.metadata.max.bytes"),
             offsets_retention_ms: reader.number("offsets.retention.minutes").saturating_mul(60_000),
             offsets_retention_check_ms: reader.unsigned("offsets.retention.check.interval.ms"),

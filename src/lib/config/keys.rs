@@ -265,8 +265,8 @@ pub static KEYS: &[Key] = table! {
     Broker "group.coordinator.append.linger.ms" Int = "-1", FROM_NONE, fixed; "How long the group \
          coordinator waits to batch writes, in milliseconds. Ignored. klog writes immediately."
     Broker "group.coordinator.rebalance.protocols" List = "classic,consumer,streams", Rule::Each(&["classic", "consumer", "streams", "share"]), fixed; "Enabled \
-         group protocols. klog supports 'classic' and 'share', which are always enabled, and \
-         'consumer'."
+         group protocols. klog supports 'classic' and 'share', which are always enabled, \
+         'consumer' and 'streams'."
     Broker "group.initial.rebalance.delay.ms" Int = "3000", ANY, fixed; "How long a new group \
          waits for more members before its first rebalance, in milliseconds. klog sets it to 0 by \
          default."
@@ -290,9 +290,23 @@ pub static KEYS: &[Key] = table! {
     Broker "group.share.partition.max.record.locks" Int = "2000", Rule::Between(100, 10_000), fixed; "Default for the group config share.partition.max.record.locks."
     Broker "group.share.record.lock.duration.ms" Int = "30000", Rule::Between(1_000, 3_600_000), fixed; "Default for the group config share.record.lock.duration.ms."
     Broker "group.share.session.timeout.ms" Int = "45000", FROM_1, fixed; "Default for the group config share.session.timeout.ms."
-    Broker "group.streams.initial.rebalance.delay.ms" Int = "3000", FROM_0, fixed; "How long a \
-         new streams group waits for more members, in milliseconds. Ignored. klog does not \
-         support streams groups."
+    Broker "group.streams.acceptable.recovery.lag" Long = "10000", FROM_0, fixed; "Default for the group config streams.acceptable.recovery.lag."
+    Broker "group.streams.assignment.interval.ms" Int = "1000", Rule::Between(0, 15_000), live; "Default for the group config streams.assignment.interval.ms."
+    Broker "group.streams.heartbeat.interval.ms" Int = "5000", FROM_1, fixed; "Default for the group config streams.heartbeat.interval.ms."
+    Broker "group.streams.initial.rebalance.delay.ms" Int = "3000", FROM_0, fixed; "Default for the group config streams.initial.rebalance.delay.ms."
+    Broker "group.streams.max.heartbeat.interval.ms" Int = "15000", FROM_1, fixed; "Upper limit for the group config streams.heartbeat.interval.ms."
+    Broker "group.streams.max.session.timeout.ms" Int = "60000", FROM_1, fixed; "Upper limit for the group config streams.session.timeout.ms."
+    Broker "group.streams.max.size" Int = "2147483647", FROM_1, fixed; "Maximum number of members in a streams group."
+    Broker "group.streams.max.standby.replicas" Int = "2", FROM_0, fixed; "Upper limit for the group config streams.num.standby.replicas."
+    Broker "group.streams.max.warmup.replicas" Int = "20", FROM_0, fixed; "Upper limit for the group config streams.num.warmup.replicas."
+    Broker "group.streams.min.heartbeat.interval.ms" Int = "5000", FROM_1, fixed; "Lower limit for the group config streams.heartbeat.interval.ms."
+    Broker "group.streams.min.session.timeout.ms" Int = "45000", FROM_1, fixed; "Lower limit for the group config streams.session.timeout.ms."
+    Broker "group.streams.min.task.offset.interval.ms" Int = "15000", FROM_1, fixed; "Lower limit for the group config streams.task.offset.interval.ms."
+    Broker "group.streams.num.standby.replicas" Int = "0", FROM_0, fixed; "Default for the group config streams.num.standby.replicas."
+    Broker "group.streams.num.warmup.replicas" Int = "2", FROM_0, fixed; "Default for the group config streams.num.warmup.replicas."
+    Broker "group.streams.rack.aware.assignment.tags" List = "", ANY, fixed; "Default for the group config streams.rack.aware.assignment.tags."
+    Broker "group.streams.session.timeout.ms" Int = "45000", FROM_1, fixed; "Default for the group config streams.session.timeout.ms."
+    Broker "group.streams.task.offset.interval.ms" Int = "60000", FROM_1, fixed; "Default for the group config streams.task.offset.interval.ms."
     Broker "host.name" Text = null, ANY, fixed; "Host to listen on if listeners is not set. From Kafka 2."
     Broker "inter.broker.listener.name" Text = null, ANY, fixed; "Listener for traffic between \
          brokers. klog uses its own internal listener instead, with the TLS configs of this one."
@@ -540,4 +554,30 @@ pub static KEYS: &[Key] = table! {
          milliseconds."
     Group "share.renew.acknowledge.enable" Boolean = "true", ANY, live; "Whether share group members may renew acquisition locks."
     Group "share.session.timeout.ms" Int = "45000", FROM_1, live < "group.share.session.timeout.ms"; "Time without a heartbeat after which a share group member is removed, in milliseconds."
+    Group "streams.acceptable.recovery.lag" Long = "10000", FROM_0, live < "group.streams.acceptable.recovery.lag"; "Changelog \
+         lag, in offsets, at which a member of a streams group reports a task as caught up."
+    Group "streams.assignment.interval.ms" Int = "1000", Rule::Between(0, 15_000), live < "group.streams.assignment.interval.ms"; "Minimum \
+         interval between assignment updates in a streams group, in milliseconds."
+    Group "streams.assignor.name" Text = "sticky", Rule::OneOf(&["sticky"]), live; "Task \
+         assignor of a streams group."
+    Group "streams.assignor.offload.enable" Boolean = "true", ANY, live; "Whether \
+         assignments of a streams group are computed on a background thread. Ignored. klog \
+         computes assignments during a heartbeat."
+    Group "streams.heartbeat.interval.ms" Int = "5000", FROM_1, live < "group.streams.heartbeat.interval.ms"; "Heartbeat \
+         interval for streams group members, in milliseconds."
+    Group "streams.initial.rebalance.delay.ms" Int = "3000", FROM_0, live < "group.streams.initial.rebalance.delay.ms"; "How \
+         long a new streams group waits for more members before its first assignment, in \
+         milliseconds."
+    Group "streams.num.standby.replicas" Int = "0", FROM_0, live < "group.streams.num.standby.replicas"; "Number \
+         of standby copies of each stateful task in a streams group."
+    Group "streams.num.warmup.replicas" Int = "2", FROM_0, live < "group.streams.num.warmup.replicas"; "Maximum \
+         number of warm-up tasks in a streams group. Ignored. klog assigns none, like Kafka \
+         4.4."
+    Group "streams.rack.aware.assignment.tags" List = "", ANY, live < "group.streams.rack.aware.assignment.tags"; "Client \
+         tags that each member of a streams group should set. A member that lacks one is \
+         warned."
+    Group "streams.session.timeout.ms" Int = "45000", FROM_1, live < "group.streams.session.timeout.ms"; "Time \
+         without a heartbeat after which a streams group member is removed, in milliseconds."
+    Group "streams.task.offset.interval.ms" Int = "60000", FROM_1, live < "group.streams.task.offset.interval.ms"; "Interval \
+         at which streams group members report their changelog offsets, in milliseconds."
 };

@@ -5,6 +5,7 @@ pub(crate) mod cordon;
 #[cfg(feature = "console")]
 pub mod properties;
 pub(crate) mod share;
+pub(crate) mod streams;
 pub mod text;
 pub(crate) mod unimplemented;
 pub mod yaml;

@@ -105,18 +105,7 @@ impl ShareConfig {
     /// Checks a group's overrides, and the broker's defaults for all other keys, against the limits
     /// and against each other.
     pub fn check(layers: &Layers<'_>, own: &Settings) -> Result<(), ConfigError> {
-        let invalid = |name: &str, allowed: String| {
-            let key = key(Scope::Group, name).expect("the key is in the table");
-            let source = match key.synonyms.first() {
-                Some(default) if !own.contains_key(name) => default.name,
-                Some(_) | None => key.name,
-            };
-            Err(ConfigError::NotAllowed {
-                name: source,
-                value: group_value(layers, own, name).to_string(),
-                allowed,
-            })
-        };
+        let invalid = |name: &str, allowed| Err(not_allowed(layers, own, name, allowed));
 
         if OffsetReset::parse(&group_value(layers, own, OFFSET_RESET).to_string()).is_none() {
             return invalid(
@@ -211,7 +200,23 @@ fn limits(layers: &Layers<'_>, suffix: &str) -> (u32, u32) {
         .into()
 }
 
-fn group_value(layers: &Layers<'_>, own: &Settings, name: &str) -> Value {
+/// Rejects the effective value of a group key, under the name of the broker key if it is a default.
+pub(super) fn not_allowed(
+    layers: &Layers<'_>,
+    own: &Settings,
+    name: &str,
+    allowed: String,
+) -> ConfigError {
+    let key = key(Scope::Group, name).expect("the key is in the table");
+    let source = match key.synonyms.first() {
+        Some(default) if !own.contains_key(name) => default.name,
+        Some(_) | None => key.name,
+    };
+    let value = group_value(layers, own, name).to_string();
+    ConfigError::NotAllowed { name: source, value, allowed }
+}
+
+pub(super) fn group_value(layers: &Layers<'_>, own: &Settings, name: &str) -> Value {
     key(Scope::Group, name).and_then(|key| layers.own(key, own)).expect("the key has a default")
 }
 
@@ -223,7 +228,7 @@ fn broker_value(layers: &Layers<'_>, name: &str) -> Value {
     key(Scope::Broker, name).and_then(|key| layers.broker(key)).expect("the key has a default")
 }
 
-fn broker_number(layers: &Layers<'_>, name: &str) -> u32 {
+pub(super) fn broker_number(layers: &Layers<'_>, name: &str) -> u32 {
     number(broker_value(layers, name))
 }
 

@@ -33,11 +33,8 @@ const IGNORED: &[(Kind, &str)] = &[
         group.share.max.session.timeout.ms group.share.max.share.sessions group.share.max.size group.share.min.assignment.interval.ms
         group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms group.share.min.partition.max.record.locks
         group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms group.share.partition.max.record.locks
-        group.share.record.lock.duration.ms group.share.session.timeout.ms group.streams.assignment.interval.ms
-        group.streams.heartbeat.interval.ms group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms
-        group.streams.max.session.timeout.ms group.streams.max.size group.streams.max.standby.replicas
-        group.streams.min.assignment.interval.ms group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms
-        group.streams.num.standby.replicas group.streams.session.timeout.ms initial.broker.registration.timeout.ms
+        group.share.record.lock.duration.ms group.share.session.timeout.ms group.streams.max.assignment.interval.ms
+        group.streams.min.assignment.interval.ms initial.broker.registration.timeout.ms
         internal.metadata.log.segment.bytes internal.metadata.max.batch.size.in.bytes kafka.metrics.polling.interval.secs
         metadata.log.segment.bytes metadata.max.idle.interval.ms metrics.num.samples num.replica.alter.log.dirs.threads
         producer.purgatory.purge.interval.requests remote.fetch.max.wait.ms remote.log.manager.copier.thread.pool.size
@@ -53,11 +50,10 @@ const IGNORED: &[(Kind, &str)] = &[
         share.coordinator.state.topic.compression.codec share.coordinator.state.topic.prune.interval.ms
         share.coordinator.state.topic.segment.bytes share.coordinator.threads share.coordinator.write.timeout.ms
         share.fetch.purgatory.purge.interval.requests telemetry.max.bytes transaction.state.log.load.buffer.size
-        group.streams.max.warmup.replicas group.streams.min.task.offset.interval.ms group.streams.num.warmup.replicas
-        group.streams.task.offset.interval.ms max.decompressed.message.bytes"),
+        max.decompressed.message.bytes"),
     (Kind::List, "
         early.start.listeners group.share.assignors kafka.metrics.reporters sasl.kerberos.principal.to.local.rules
-        group.streams.assignors group.streams.rack.aware.assignment.tags"),
+        group.streams.assignors"),
     (Kind::Long, "
         controller.performance.always.log.threshold.ms controller.performance.sample.period.ms delegation.token.expiry.check.interval.ms
         delegation.token.expiry.time.ms delegation.token.max.lifetime.ms internal.metadata.delete.delay.millis
@@ -68,7 +64,7 @@ const IGNORED: &[(Kind, &str)] = &[
         remote.log.manager.task.retry.backoff.ms sasl.kerberos.min.time.before.relogin sasl.login.retry.backoff.max.ms
         sasl.login.retry.backoff.ms sasl.oauthbearer.jwks.endpoint.refresh.ms sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms
         sasl.oauthbearer.jwks.endpoint.retry.backoff.ms server.max.startup.time.ms socket.connection.setup.timeout.max.ms
-        socket.connection.setup.timeout.ms unclean.leader.election.interval.ms group.streams.acceptable.recovery.lag
+        socket.connection.setup.timeout.ms unclean.leader.election.interval.ms
         log.remote.copy.lag.bytes log.remote.copy.lag.ms"),
     (Kind::Password, "
         sasl.oauthbearer.assertion.private.key.passphrase sasl.oauthbearer.client.credentials.client.secret"),

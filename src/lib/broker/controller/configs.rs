@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::config::share::ShareConfig;
+use crate::config::streams::StreamsConfig;
 use crate::config::{
     self, BrokerConfig, ConfigError, GroupConsumerConfig, Key, Kind, Layers, Scope, Settings,
 };
@@ -85,6 +86,7 @@ fn alter_resource(
         let together = |own| {
             GroupConsumerConfig::check_together(&layers, own)
                 .and_then(|()| ShareConfig::check(&layers, own))
+                .and_then(|()| StreamsConfig { layers: &layers, own }.check())
         };
         if together(&after) != together(before) {
             together(&after)?;
