@@ -75,6 +75,36 @@ pub enum AuthFailure {
     Credentials,
     /// The broker rejected the signed IAM request.
     AwsIam,
+    /// Kerberos failed.
+    Kerberos(KerberosFailure),
+}
+
+/// Why Kerberos authentication failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum KerberosFailure {
+    /// The system's GSSAPI library cannot be loaded.
+    NoLibrary,
+    /// The program is linked statically, so it cannot load any library.
+    StaticBinary,
+    /// The system's library takes neither a keytab nor the name of a ticket cache, as on macOS.
+    OnlyDefaultCache,
+    /// `krb5.conf` is invalid, or does not name the realm or its KDC.
+    Realm,
+    /// The ticket cache is absent, or belongs to another principal.
+    NoTicket,
+    /// The ticket has expired.
+    Expired,
+    /// The keytab has no key that the KDC accepts for the principal.
+    Keytab,
+    /// The KDC does not know the broker's service principal.
+    UnknownService,
+    /// The clocks of this machine and of the KDC differ too much.
+    ClockSkew,
+    /// The broker rejected the ticket. Kafka does not say why.
+    Rejected,
+    /// Any other reason.
+    Other,
 }
 
 /// Why the client could not obtain its credentials.
@@ -85,6 +115,8 @@ pub enum CredentialFailure {
     Command,
     /// No valid AWS credentials were found.
     Aws,
+    /// No Kerberos KDC responds.
+    Kdc,
     /// The OAuth token endpoint cannot be reached.
     Endpoint(ConnectFailure),
 }

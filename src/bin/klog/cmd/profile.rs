@@ -381,7 +381,9 @@ fn new_properties(
         // Validate now, instead of in every command that uses the profile.
         probe.set(key, &value)?;
         // Store absolute paths, because the profile is used from any directory.
-        let is_file = Property::find(key).is_some_and(Property::is_file);
+        // A Kerberos setting may also be empty, or a name such as `KEYRING:…`.
+        let is_file = Property::find(key).is_some_and(Property::is_file)
+            && std::path::Path::new(value.trim()).exists();
         let value =
             if is_file { std::path::absolute(value.trim())?.display().to_string() } else { value };
         if key != BOOTSTRAP_SERVERS {
@@ -448,12 +450,12 @@ fn report_local_reads(file: &ClientFile, profile: &Profile, out: Output) {
 fn insert_property(properties: &mut BTreeMap<String, String>, key: String, value: String) {
     const MODULE: &str = "sasl.jaas.config";
     properties.retain(|other, _| !overrides(&key, other));
-    // A stored login module always has a user name and password, because OAuth and IAM modules are
+    // A stored login module always has a user name and password, because the other modules are
     // expanded into properties.
     if key == MODULE {
         properties.retain(|other, mechanism| {
             !overrides("sasl.mechanism", other)
-                || !["OAUTHBEARER", "AWS_MSK_IAM"].contains(&mechanism.as_str())
+                || !["OAUTHBEARER", "AWS_MSK_IAM", "GSSAPI"].contains(&mechanism.as_str())
         });
     } else if key == "sasl.username" && value.is_empty() {
         properties.remove(MODULE);

@@ -6,31 +6,37 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-mod aws;
+pub(crate) mod aws;
 mod cache;
 mod command;
 mod error;
 mod jwt;
+mod kerberos;
 mod source;
 mod token;
 
 pub(super) use aws::MSK_IAM;
 pub(crate) use cache::Secret;
 pub(super) use command::SecretCommand;
+pub(super) use kerberos::{GSSAPI, KerberosConfig};
 pub use source::CredentialSource;
 pub(crate) use token::CredentialProvider;
 
-use super::{AuthFailure, Boxed, ClientError, Connection, LoginMechanism, SecurityConfig};
+use super::{
+    AuthFailure, Boxed, ClientError, Connection, KerberosFailure, LoginMechanism, SecurityConfig,
+};
 use crate::host;
 use crate::protocol::api::k17_sasl_handshake::SaslHandshakeRequest;
 use crate::protocol::api::k36_sasl_authenticate::SaslAuthenticateRequest;
 use crate::protocol::error::ErrorCode;
 use crate::security::{ClientExchange, Mechanism, SaslMechanism};
 use aws::IamSigner;
+use kerberos::{KerberosLogin, KerberosMessage};
 
 /// Kafka rejects a re-authentication that follows the previous one sooner.
 const REAUTH_INTERVAL_MIN: Duration = Duration::from_secs(1);
@@ -70,6 +76,7 @@ pub enum Credentials {
     Scram(Mechanism, Secret),
     Token(Secret),
     Iam(IamSigner),
+    Kerberos(Box<KerberosLogin>),
 }
 
 /// The messages of one authentication.
@@ -140,7 +147,12 @@ impl Credentials {
                 let signer = IamSigner::new(address, &config.credential_source).await?;
                 return Ok(Credentials::Iam(signer));
             }
-            match config.mechanism {
+            match config.selected_mechanism() {
+                Some(LoginMechanism::Gssapi) => {
+                    let kerberos = &config.credential_source.kerberos;
+                    let login = KerberosLogin::start(address, kerberos).await?;
+                    Ok(Credentials::Kerberos(login))
+                }
                 Some(LoginMechanism::OAuthBearer) => {
                     let token = provider.token(config).await?;
                     Ok(Credentials::Token(token))
@@ -170,6 +182,7 @@ impl Credentials {
                 let Some(output) = &signer.credentials.output else { return false };
                 output.invalidate()
             }
+            Credentials::Kerberos(_) => false,
         }
     }
 }
@@ -205,18 +218,22 @@ async fn authenticate(
     credentials: Credentials,
 ) -> Result<Reauth, ClientError> {
     let mut exchange = SaslExchange { connection, config, lifetime: None };
-    exchange.handshake(config.mechanism.map_or(MSK_IAM, LoginMechanism::name)).await?;
+    exchange.handshake(config.selected_mechanism().map_or(MSK_IAM, LoginMechanism::name)).await?;
     let started = Instant::now();
-    let result = match &credentials {
-        Credentials::Plain(password) => exchange
+    let result = match credentials {
+        Credentials::Plain(ref password) => exchange
             .send(format!("\0{}\0{}", config.username, password.text.reveal()))
             .await
             .map(drop),
-        Credentials::Scram(mechanism, password) => {
-            exchange.scram(*mechanism, password.text.reveal()).await
+        Credentials::Scram(mechanism, ref password) => {
+            exchange.scram(mechanism, password.text.reveal()).await
         }
-        Credentials::Token(token) => exchange.oauth_bearer(token.text.reveal().trim()).await,
-        Credentials::Iam(signer) => exchange.iam(signer).await,
+        Credentials::Token(ref token) => exchange.oauth_bearer(token.text.reveal().trim()).await,
+        Credentials::Iam(ref signer) => exchange.iam(signer).await,
+        Credentials::Kerberos(login) => {
+            exchange.kerberos(login).await?;
+            return Ok(exchange.next_reauth(started));
+        }
     };
 
     match result {
@@ -235,14 +252,17 @@ async fn authenticate(
         }
         result => result?,
     }
-
-    // The last quarter is a margin for queued requests, because the broker checks the session when
-    // it reads them.
-    let due = exchange.lifetime.and_then(|lifetime| started.checked_add(lifetime / 4 * 3));
-    Ok(due.map_or(Reauth::Never, |due| Reauth::At { due, allowed: started + REAUTH_INTERVAL_MIN }))
+    Ok(exchange.next_reauth(started))
 }
 
 impl SaslExchange<'_> {
+    fn next_reauth(&self, started: Instant) -> Reauth {
+        // The last quarter is a margin for queued requests, because the broker checks the session
+        // when it reads them.
+        let due = self.lifetime.and_then(|lifetime| started.checked_add(lifetime / 4 * 3));
+        due.map_or(Reauth::Never, |due| Reauth::At { due, allowed: started + REAUTH_INTERVAL_MIN })
+    }
+
     async fn handshake(&self, mechanism: &str) -> Result<(), ClientError> {
         let response =
             self.connection.call(&SaslHandshakeRequest { mechanism: mechanism.to_owned() }).await?;
@@ -320,16 +340,36 @@ impl SaslExchange<'_> {
         })
     }
 
+    /// Runs the GSSAPI exchange (RFC 4752).
+    async fn kerberos(&mut self, mut login: Box<KerberosLogin>) -> Result<(), ClientError> {
+        let mut challenge = Bytes::new();
+        loop {
+            match login.respond(challenge).await? {
+                KerberosMessage::Token(next, token) => {
+                    login = next;
+                    challenge = self.send_bytes(token.into()).await?;
+                }
+                KerberosMessage::Last(token) => {
+                    return self.send_bytes(token.into()).await.map(drop);
+                }
+            }
+        }
+    }
+
     async fn send(&mut self, message: String) -> Result<String, ClientError> {
-        let response =
-            self.connection.call(&SaslAuthenticateRequest { auth_bytes: message.into() }).await?;
+        let response = self.send_bytes(message.into()).await?;
+        Ok(String::from_utf8_lossy(&response).into_owned())
+    }
+
+    async fn send_bytes(&mut self, auth_bytes: Bytes) -> Result<Bytes, ClientError> {
+        let response = self.connection.call(&SaslAuthenticateRequest { auth_bytes }).await?;
         self.lifetime = u64::try_from(response.session_lifetime_ms)
             .ok()
             .filter(|ms| *ms > 0)
             .map(Duration::from_millis);
         let code = ErrorCode::from(response.error_code);
         if code == ErrorCode::None {
-            return Ok(String::from_utf8_lossy(&response.auth_bytes).into_owned());
+            return Ok(response.auth_bytes);
         }
 
         let reason = response
@@ -345,10 +385,12 @@ impl SaslExchange<'_> {
                 cause: None,
             });
         }
-        Err(self.error(
-            reason,
-            (code == ErrorCode::SaslAuthenticationFailed).then_some(AuthFailure::Credentials),
-        ))
+        let cause = if self.config.uses_kerberos() {
+            AuthFailure::Kerberos(KerberosFailure::Rejected)
+        } else {
+            AuthFailure::Credentials
+        };
+        Err(self.error(reason, (code == ErrorCode::SaslAuthenticationFailed).then_some(cause)))
     }
 
     fn error(&self, reason: String, cause: Option<AuthFailure>) -> ClientError {

@@ -1,9 +1,11 @@
 //! Parses `sasl.jaas.config`, the property that holds a Java client's credentials.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::{LoginMechanism, SecurityConfig};
 use crate::client::ConfigError;
+use crate::client::sasl::KerberosConfig;
 use crate::security::{Password, SaslMechanism, jaas_options};
 
 /// Each property with its equivalent options of an `OAuthBearerLoginModule`. The options that start
@@ -38,16 +40,35 @@ const AWS_OPTIONS: [(&str, &str); 5] = [
 /// Ignoring this option would assume the role with other credentials than the file names.
 const AWS_KEY_OPTION: &str = "awsRoleAccessKeyId";
 
+const KERBEROS_MODULE: &str = "Krb5LoginModule";
+/// The options of a `Krb5LoginModule` that klog applies, and those that change nothing for a client
+/// that never prompts and always reads `krb5.conf`.
+const KERBEROS_OPTIONS: [&str; 11] = [
+    "keyTab",
+    "principal",
+    "serviceName",
+    "ticketCache",
+    "useKeyTab",
+    "useTicketCache",
+    "client",
+    "doNotPrompt",
+    "isInitiator",
+    "refreshKrb5Config",
+    "storeKey",
+];
+
 /// Returns the properties that are equivalent to a `sasl.jaas.config` value, if that is AWS's
-/// `IAMLoginModule`, or an `OAuthBearerLoginModule` whose way to authenticate klog supports.
+/// `IAMLoginModule`, a `Krb5LoginModule`, or an `OAuthBearerLoginModule` whose way to authenticate
+/// klog supports.
 ///
 /// Code that merges properties from several sources must substitute these, so that each setting has
 /// one name. An empty value unsets a property.
 pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>> {
     let mut options = jaas_options(jaas).filter(|options| !options.contains_key(AWS_KEY_OPTION))?;
-    let is_iam_module =
-        jaas.split_whitespace().next().is_some_and(|module| module.ends_with("IAMLoginModule"));
-    let mut properties = if is_iam_module {
+    if is_module(jaas, KERBEROS_MODULE) {
+        return Some(kerberos_module_properties(&options));
+    }
+    let mut properties = if is_module(jaas, "IAMLoginModule") {
         vec![("sasl.mechanism", LoginMechanism::MskIam.name().to_owned())]
     } else {
         oauth_module_properties(jaas)?
@@ -70,7 +91,9 @@ pub fn login_module_properties(jaas: &str) -> Option<Vec<(&'static str, String)>
 pub fn ignored_login_options(jaas: &str) -> Vec<&str> {
     let is_expanded = login_module_properties(jaas).is_some();
     let is_applied = |name: &str| {
-        if is_expanded {
+        if is_module(jaas, KERBEROS_MODULE) {
+            KERBEROS_OPTIONS.contains(&name)
+        } else if is_expanded {
             is_oauth_option(name) || AWS_OPTIONS.iter().any(|(_, option)| *option == name)
         } else {
             ["username", "password", "tokenauth"].contains(&name)
@@ -104,6 +127,38 @@ pub fn check_identity_options(jaas: &str) -> Result<(), ConfigError> {
         return Ok(());
     };
     Err(ConfigError::BadValue { key: "sasl.jaas.config", value: "…".to_owned(), expected })
+}
+
+/// Ignores the package of the class, which differs between vendors.
+fn is_module(jaas: &str, class: &str) -> bool {
+    jaas.split_whitespace().next().is_some_and(|module| module.ends_with(class))
+}
+
+/// The part of [`login_module_properties`] for a `Krb5LoginModule`, which replaces the whole
+/// identity.
+fn kerberos_module_properties(options: &BTreeMap<&str, String>) -> Vec<(&'static str, String)> {
+    let option = |name: &str| options.get(name).map_or("", String::as_str);
+    let is_true = |name: &str| option(name).eq_ignore_ascii_case("true");
+    let principal = option("principal");
+    let keytab = KerberosConfig::file_path(option("keyTab"));
+
+    // Java tries the cache first. A keytab gives the same identity if the principal is named, and
+    // its tickets never run out.
+    let uses_keytab = if is_true("useTicketCache") {
+        is_true("useKeyTab") && !principal.is_empty() && Path::new(keytab).is_file()
+    } else {
+        is_true("useKeyTab") || option("useKeyTab").is_empty()
+    };
+    let mut properties = vec![
+        ("sasl.mechanism", LoginMechanism::Gssapi.name()),
+        ("sasl.kerberos.principal", principal),
+        ("sasl.kerberos.keytab", if uses_keytab { keytab } else { "" }),
+        ("sasl.kerberos.ticket.cache", KerberosConfig::file_path(option("ticketCache"))),
+    ];
+    if !option("serviceName").is_empty() {
+        properties.push(("sasl.kerberos.service.name", option("serviceName")));
+    }
+    properties.into_iter().map(|(key, value)| (key, value.to_owned())).collect()
 }
 
 /// The part of [`login_module_properties`] for an `OAuthBearerLoginModule`.
@@ -194,7 +249,9 @@ impl SecurityConfig {
         self.credential_source.command = None;
         self.is_delegated =
             options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-        if self.mechanism == Some(LoginMechanism::OAuthBearer) && !text.contains("OAuth") {
+        let is_replaced_token =
+            self.mechanism == Some(LoginMechanism::OAuthBearer) && !text.contains("OAuth");
+        if is_replaced_token || self.mechanism == Some(LoginMechanism::Gssapi) {
             self.mechanism = None;
         }
         if text.contains("PlainLoginModule")
@@ -209,6 +266,7 @@ impl SecurityConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::ClientConfig;
 
     fn check(jaas: &str, expected: Option<(&str, &str, Option<&str>)>) {
         let mut config = SecurityConfig::default();
@@ -220,6 +278,52 @@ mod tests {
             )
         });
         assert_eq!(set, expected, "{jaas}");
+    }
+
+    #[test]
+    fn a_kerberos_module_selects_the_keytab_or_the_cache() {
+        let file = tempfile::NamedTempFile::new().expect("creates");
+        let path = file.path().to_str().expect("is UTF-8");
+        for (options, expected) in [
+            ("useTicketCache=true", ["", "", "", "old"]),
+            ("useTicketCache=true ticketCache='FILE:/c' serviceName=k", ["", "", "/c", "k"]),
+            ("useKeyTab=true keyTab='PATH' principal='a@R'", ["a@R", path, "", "old"]),
+            ("keyTab='file:PATH'", ["", path, "", "old"]),
+            ("useKeyTab=false keyTab='PATH'", ["", "", "", "old"]),
+            ("useTicketCache=true keyTab='PATH' principal=a", ["a", "", "", "old"]),
+            ("useTicketCache=true useKeyTab=true keyTab='PATH'", ["", "", "", "old"]),
+            (
+                "useTicketCache=true useKeyTab=TRUE keyTab='PATH' principal=a",
+                ["a", path, "", "old"],
+            ),
+            ("useTicketCache=true useKeyTab=true keyTab='PATH2' principal=a", ["a", "", "", "old"]),
+        ] {
+            let mut config = ClientConfig::default();
+            config.set("sasl.kerberos.keytab", path).expect("is valid");
+            for key in ["principal", "ticket.cache", "service.name"] {
+                config.set(&format!("sasl.kerberos.{key}"), "old").expect("is valid");
+            }
+            let jaas = format!("a.Krb5LoginModule required {};", options.replace("PATH", path));
+            config.set("sasl.jaas.config", &jaas).expect("is valid");
+
+            assert_eq!(config.security.mechanism, Some(LoginMechanism::Gssapi));
+            assert_eq!(ignored_login_options(&jaas), Vec::<&str>::new());
+            let KerberosConfig { principal, keytab, ticket_cache, service } =
+                config.security.credential_source.kerberos;
+            assert_eq!([principal, keytab, ticket_cache, service], expected, "{options}");
+        }
+    }
+
+    #[test]
+    fn another_users_credentials_never_fall_back_to_the_ticket_cache() {
+        for (key, value) in [("sasl.mechanism", "GSSAPI"), ("sasl.kerberos.service.name", "kafka")]
+        {
+            let mut config = ClientConfig::default();
+            config.set(key, value).expect("is valid");
+            assert!(config.security.uses_kerberos());
+            config.security.replace_credentials(String::new(), Password::new("guess"));
+            assert!(!config.security.uses_kerberos());
+        }
     }
 
     #[test]

@@ -8,7 +8,7 @@ mod jaas;
 pub(super) use jaas::check_identity_options;
 pub use jaas::{ignored_login_options, login_module_properties};
 
-use super::sasl::{CredentialSource, MSK_IAM};
+use super::sasl::{CredentialSource, GSSAPI, KerberosConfig, MSK_IAM};
 use crate::security::tls::{KeyStore, TlsClientConfig, TrustStore};
 use crate::security::{Password, SaslMechanism};
 
@@ -30,7 +30,7 @@ pub struct SecurityConfig {
     pub is_delegated: bool,
     /// For [`LoginMechanism::OAuthBearer`].
     pub oauth: OAuthConfig,
-    /// The password command and the AWS identity.
+    /// The password command, and the AWS and Kerberos identities.
     pub credential_source: CredentialSource,
     /// Trusted CA certificates or broker certificates.
     pub trusted: TrustStore,
@@ -51,6 +51,8 @@ pub enum LoginMechanism {
     OAuthBearer,
     /// `AWS_MSK_IAM`, with a request that is signed with AWS credentials.
     MskIam,
+    /// GSSAPI, with a Kerberos ticket from the user's cache or from a keytab.
+    Gssapi,
 }
 
 /// OAUTHBEARER configuration. Property names below omit the `sasl.oauthbearer.` prefix.
@@ -82,10 +84,12 @@ impl LoginMechanism {
             LoginMechanism::Password(mechanism) => mechanism.name(),
             LoginMechanism::OAuthBearer => "OAUTHBEARER",
             LoginMechanism::MskIam => MSK_IAM,
+            LoginMechanism::Gssapi => GSSAPI,
         }
     }
 
-    /// Parses the name of a mechanism that klog's brokers support, which `AWS_MSK_IAM` is not.
+    /// Parses the name of a mechanism that klog's brokers support, so neither `AWS_MSK_IAM` nor
+    /// `GSSAPI`.
     pub fn of_name(name: &str) -> Option<LoginMechanism> {
         SaslMechanism::ALL
             .map(LoginMechanism::Password)
@@ -129,33 +133,50 @@ impl OAuthConfig {
 }
 
 impl SecurityConfig {
-    /// Returns whether a command or AWS supplies the secret, so that no password is needed.
+    /// Returns whether a command, AWS or Kerberos supplies the secret, so that no password is needed.
     pub fn has_external_credentials(&self) -> bool {
-        self.credential_source.command.is_some() || self.uses_iam()
+        self.credential_source.command.is_some() || self.uses_iam() || self.uses_kerberos()
     }
 
-    /// Replaces every SASL credential, to connect on behalf of someone else. A password command or
-    /// an IAM identity that remained would authenticate anyone.
+    /// Replaces every SASL credential, to connect on behalf of someone else. A password command, an
+    /// IAM identity or a ticket cache that remained would authenticate anyone.
     pub(crate) fn replace_credentials(&mut self, username: String, password: Password) {
         self.username = username;
         self.password = password;
         self.is_delegated = false;
         self.oauth = OAuthConfig::default();
         self.credential_source = CredentialSource::default();
+        if self.mechanism == Some(LoginMechanism::Gssapi) {
+            self.mechanism = None;
+        }
+    }
+
+    /// Returns the mechanism to use. GSSAPI is the default of Java and librdkafka, so their files
+    /// often have only the Kerberos properties.
+    pub(crate) fn selected_mechanism(&self) -> Option<LoginMechanism> {
+        let has_kerberos = self.credential_source.kerberos != KerberosConfig::default();
+        let implied = (has_kerberos && self.username.is_empty()).then_some(LoginMechanism::Gssapi);
+        self.mechanism.or(implied)
+    }
+
+    pub(super) fn uses_kerberos(&self) -> bool {
+        self.selected_mechanism() == Some(LoginMechanism::Gssapi)
     }
 
     pub(super) fn uses_iam(&self) -> bool {
         match self.mechanism {
             Some(LoginMechanism::MskIam) => true,
             Some(LoginMechanism::OAuthBearer) => self.credential_source.has_iam_handler,
-            Some(LoginMechanism::Password(_)) | None => false,
+            Some(LoginMechanism::Password(_) | LoginMechanism::Gssapi) | None => false,
         }
     }
 
-    /// Returns the username or OAuth client id, which may be empty.
+    /// Returns the username, OAuth client id or Kerberos principal, which may be empty.
     pub(super) fn user(&self) -> &str {
         if self.mechanism == Some(LoginMechanism::OAuthBearer) {
             &self.oauth.client_id
+        } else if self.uses_kerberos() {
+            &self.credential_source.kerberos.principal
         } else {
             &self.username
         }

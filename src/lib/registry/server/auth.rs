@@ -138,7 +138,11 @@ impl Authenticator {
         let mechanisms = match (&credentials.user, self.brokers.security.mechanism) {
             (None, _) => vec!["OAUTHBEARER"],
             (Some(_), Some(own @ LoginMechanism::Password(_))) => vec![own.name()],
-            (Some(_), Some(LoginMechanism::OAuthBearer | LoginMechanism::MskIam) | None) => {
+            (
+                Some(_),
+                Some(LoginMechanism::OAuthBearer | LoginMechanism::MskIam | LoginMechanism::Gssapi)
+                | None,
+            ) => {
                 vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"]
             }
         };

@@ -239,12 +239,13 @@ pub fn check_may_alter(connection: &dyn Connection) -> Failures {
     [(0, ApplyError::new(Cause::MayNotAlterCluster, message))].into()
 }
 
-/// Returns the name that the brokers know this client by, unless a certificate or token decides it.
+/// Returns the name that the brokers know this client by, unless a certificate, token or ticket
+/// decides it.
 pub fn own_user(client: &Client) -> Option<String> {
     let security = &client.config().security;
-    match security.mechanism {
+    match security.selected_mechanism() {
         _ if !security.login => (!security.tls).then(|| "ANONYMOUS".to_owned()),
-        Some(LoginMechanism::OAuthBearer | LoginMechanism::MskIam) => None,
+        Some(LoginMechanism::OAuthBearer | LoginMechanism::MskIam | LoginMechanism::Gssapi) => None,
         Some(LoginMechanism::Password(_)) | None => Some(security.username.clone()),
     }
 }

@@ -281,7 +281,7 @@ impl SaslExchange<'_> {
             LoginMechanism::Password(mechanism) => Stage::Password(Login::begin(mechanism)),
             LoginMechanism::OAuthBearer => Stage::Token,
             // Only the client has this mechanism, so no listener offers it.
-            LoginMechanism::MskIam => return Err(Close),
+            LoginMechanism::MskIam | LoginMechanism::Gssapi => return Err(Close),
         };
         let is_headerless = request.header.version == 0;
         self.selection = Some(Selection { stage, mechanism, is_headerless });
