@@ -190,7 +190,9 @@ pub use consumer::{
     BatchInfo, CommitResults, Consumer, ConsumerRecord, Event, Fetched, FetchedBatch,
     PartitionOffsets, Position,
 };
-pub use diagnostics::{AuthFailure, CertificateProblem, ConnectFailure, CredentialFailure};
+pub use diagnostics::{
+    AuthFailure, CertificateProblem, ConnectFailure, CredentialFailure, KerberosFailure,
+};
 pub use error::{ClientError, ConfigError, FailedAttempt};
 pub(crate) use internal_topics::{GROUPS_TOPIC, GroupState, InternalRecord, TRANSACTIONS_TOPIC};
 pub use metadata::{BrokerInfo, Cluster, PartitionInfo, TopicInfo, Topics};

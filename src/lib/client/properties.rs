@@ -7,7 +7,7 @@ use super::config::{
     Acks, Assignor, ClientConfig, Codec, GroupProtocol, Isolation, OffsetReset, Partitioner,
 };
 use super::error::ConfigError;
-use super::sasl::{MSK_IAM, SecretCommand};
+use super::sasl::{GSSAPI, MSK_IAM, SecretCommand};
 use super::security::{LoginMechanism, check_identity_options, login_module_properties};
 use crate::config::items;
 use crate::net::socks::SocksProxy;
@@ -48,7 +48,7 @@ impl Property {
 
     /// Returns whether the value is a file path.
     pub fn is_file(&self) -> bool {
-        [FILE, FILES, KEY_FILE].contains(&self.expects)
+        [FILE, FILES, KEY_FILE, KEYTAB, TICKET_CACHE].contains(&self.expects)
     }
 
     /// Returns whether the property runs a program or redirects connections. Do not take it from a
@@ -115,7 +115,9 @@ const BYTES: &str = "bytes, 1 to 2147483647";
 const NAME: &str = "a name of up to 32767 bytes";
 const PASSWORD: &str = "a password";
 const BOOLEAN: &str = "true or false";
-const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM";
+const MECHANISMS: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM";
+const KEYTAB: &str = "a keytab file, to use instead of the ticket cache";
+const TICKET_CACHE: &str = "a Kerberos ticket cache, as in KRB5CCNAME";
 const FILE: &str = "a PEM, PKCS #12 or JKS file";
 const FILES: &str = "a PEM, PKCS #12 or JKS file, or a directory of PEM files";
 const KEY_FILE: &str = "a PEM file";
@@ -472,8 +474,30 @@ pub const PROPERTIES: &[Property] = &[
     Property {
         key: JAAS,
         expects: "a login module with username=\"…\" and password=\"…\", an \
-             OAuthBearerLoginModule or an IAMLoginModule",
+             OAuthBearerLoginModule, a Krb5LoginModule or an IAMLoginModule",
         apply: |c, v| c.security.set_jaas(v),
+    },
+    Property {
+        key: "sasl.kerberos.keytab",
+        expects: KEYTAB,
+        apply: |c, v| put(&mut c.security.credential_source.kerberos.keytab, kerberos_name(v)),
+    },
+    Property {
+        key: "sasl.kerberos.principal",
+        expects: "a Kerberos principal, such as alice@EXAMPLE.COM",
+        apply: |c, v| put(&mut c.security.credential_source.kerberos.principal, kerberos_name(v)),
+    },
+    Property {
+        key: "sasl.kerberos.service.name",
+        expects: "the first part of the brokers' Kerberos principals, such as kafka",
+        apply: |c, v| put(&mut c.security.credential_source.kerberos.service, kerberos_name(v)),
+    },
+    Property {
+        key: "sasl.kerberos.ticket.cache",
+        expects: TICKET_CACHE,
+        apply: |c, v| {
+            put(&mut c.security.credential_source.kerberos.ticket_cache, kerberos_name(v))
+        },
     },
     Property {
         key: "sasl.login.callback.handler.class",
@@ -701,9 +725,17 @@ fn password(text: &str) -> Option<Option<Password>> {
     Some((!text.is_empty()).then(|| Password::new(text)))
 }
 
+/// The system's library would end a name at a NUL.
+fn kerberos_name(text: &str) -> Option<String> {
+    (!text.contains(char::is_control)).then(|| text.to_owned())
+}
+
 fn mechanism(config: &mut ClientConfig, name: &str) -> Option<()> {
-    let mechanism =
-        if name == MSK_IAM { LoginMechanism::MskIam } else { LoginMechanism::of_name(name)? };
+    let mechanism = match name {
+        GSSAPI => LoginMechanism::Gssapi,
+        MSK_IAM => LoginMechanism::MskIam,
+        _ => LoginMechanism::of_name(name)?,
+    };
     config.security.mechanism = Some(mechanism);
     Some(())
 }

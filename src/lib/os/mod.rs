@@ -11,6 +11,7 @@ mod direct;
 mod disk;
 mod durable;
 mod file;
+pub(crate) mod gssapi;
 mod listener;
 mod map;
 mod memory;

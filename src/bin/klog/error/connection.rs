@@ -2,6 +2,7 @@
 
 use klog::client::{
     AuthFailure, CertificateProblem, ConnectFailure, CredentialFailure, FailedAttempt,
+    KerberosFailure,
 };
 
 /// The hint if no bootstrap broker failed for a more specific reason.
@@ -119,6 +120,7 @@ pub fn auth_hint(cause: Option<AuthFailure>, password_hint: Option<&'static str>
             "check the region, that the credentials have not expired ('aws sts \
              get-caller-identity'), and that their policy allows kafka-cluster:Connect"
         }
+        (Some(AuthFailure::Kerberos(cause)), _) => kerberos_hint(cause),
         (Some(AuthFailure::Credentials), Some(hint)) => hint,
         _ => {
             "set the credentials with -X sasl.mechanism=MECHANISM, -X sasl.username=NAME and \
@@ -127,8 +129,55 @@ pub fn auth_hint(cause: Option<AuthFailure>, password_hint: Option<&'static str>
     }
 }
 
+fn kerberos_hint(cause: KerberosFailure) -> &'static str {
+    match cause {
+        KerberosFailure::NoLibrary => {
+            "install the package libgssapi-krb5-2 (Debian, Ubuntu) or krb5-libs (Red Hat, Alpine)"
+        }
+        KerberosFailure::StaticBinary => {
+            "for Kerberos, use a dynamically linked klog, such as 'cargo install' builds"
+        }
+        KerberosFailure::OnlyDefaultCache => {
+            "remove the keytab or the cache from the properties, and run 'kinit -kt KEYTAB \
+             PRINCIPAL' or set KRB5CCNAME"
+        }
+        KerberosFailure::Realm => {
+            "/etc/krb5.conf, or the file in KRB5_CONFIG, must name the default realm and its KDC"
+        }
+        KerberosFailure::NoTicket => {
+            "get a ticket with 'kinit PRINCIPAL', select another cache with KRB5CCNAME, or set \
+             -X sasl.kerberos.keytab=FILE; 'klist' shows the cache"
+        }
+        KerberosFailure::Expired => {
+            "get a new ticket with 'kinit'; with -X sasl.kerberos.keytab=FILE, klog renews its \
+             own; if the ticket is new, check this machine's clock"
+        }
+        KerberosFailure::Keytab => {
+            "compare sasl.kerberos.principal with 'klist -k KEYTAB'; after a change of the \
+             principal's password, get a new keytab"
+        }
+        KerberosFailure::UnknownService => {
+            "the broker's principal must be SERVICE/HOST: check sasl.kerberos.service.name, use \
+             the broker's full host name in -b, and check rdns and [domain_realm] in krb5.conf"
+        }
+        KerberosFailure::ClockSkew => {
+            "set this machine's clock, which must be within 5 minutes of the KDC's, and run \
+             'kinit' again unless you use a keytab"
+        }
+        KerberosFailure::Rejected => {
+            "the broker rejected a ticket of the KDC: check that the clocks of this machine and \
+             the broker are within 5 minutes, and run 'kinit' again; the broker's log has the reason"
+        }
+        _ => "run the command with KRB5_TRACE=/dev/stderr to see each step of Kerberos",
+    }
+}
+
 pub fn token_hint(cause: Option<CredentialFailure>) -> &'static str {
     match cause {
+        Some(CredentialFailure::Kdc) => {
+            "check the KDC's address in /etc/krb5.conf or in the file in KRB5_CONFIG, and that it \
+             is reachable from here; Kerberos does not use --proxy"
+        }
         Some(CredentialFailure::Command) => {
             "run the command of --password-command (sasl.password.command in a profile) yourself, \
              and log in again if it asks for that; it must print the secret on its first line"
