@@ -3,7 +3,8 @@
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, civil};
 
-use super::time::{format_time, parse_time, unknown_zone};
+use super::dates::time_of_day;
+use super::time::{format_time, parse_time, parse_time_in, unknown_zone};
 use crate::records::ToolError;
 
 /// An offset that is resolved separately for each partition.
@@ -107,7 +108,7 @@ pub fn parse_offsets(texts: &[String], now_ms: i64) -> Result<OffsetRange, ToolE
 /// a value of `-o`. The `@` before a time is optional, and a time of day means today.
 pub fn parse_typed(text: &str, now_ms: i64, zone: &TimeZone) -> Option<(OffsetExpr, String)> {
     let text = text.trim();
-    let candidates = match local_time(text, now_ms, zone) {
+    let candidates = match absolute_time(text, now_ms, zone) {
         Some(time) => vec![format!("@{time}")],
         None => vec![text.to_owned(), format!("@{text}")],
     };
@@ -117,29 +118,23 @@ pub fn parse_typed(text: &str, now_ms: i64, zone: &TimeZone) -> Option<(OffsetEx
         .filter(|(expr, _)| *expr != OffsetExpr::Stored)
 }
 
-/// Parses a date or a time that has no UTC offset. It is in `zone`, unless `UTC` follows it.
-fn local_time(position: &str, now_ms: i64, zone: &TimeZone) -> Option<Timestamp> {
+/// Parses a date or a time of day. Without a UTC offset it is in `zone`, unless `UTC` follows it.
+fn absolute_time(position: &str, now_ms: i64, zone: &TimeZone) -> Option<Timestamp> {
     let text = position.strip_prefix('@').unwrap_or(position);
     let (text, zone) = match text.strip_suffix("UTC") {
         Some(text) => (text.trim_end(), TimeZone::UTC),
         None => (text, zone.clone()),
     };
-    let is_offset = is_number(position) || !text.starts_with(|first: char| first.is_ascii_digit());
-    // `civil::DateTime` would ignore a zone.
-    let has_zone = text.contains('[') || text.parse::<Timestamp>().is_ok();
-    if is_offset || has_zone {
+    let is_epoch = is_number(text) && text.parse::<civil::Date>().is_err();
+    let is_relative = text == "now" || text.starts_with(['-', '+']);
+    if is_number(position) || is_epoch || is_relative {
         return None;
     }
 
-    let is_time_of_day = text.contains(':') && text.chars().all(|c| "0123456789:.".contains(c));
-    let time = if is_time_of_day {
-        let padding = if text.find(':') == Some(1) { "0" } else { "" };
-        let today = zone.to_datetime(Timestamp::from_millisecond(now_ms).ok()?).date();
-        today.to_datetime(format!("{padding}{text}").parse().ok()?)
-    } else {
-        text.parse::<civil::DateTime>().ok()?
-    };
-    zone.to_timestamp(time).ok()
+    let today = zone.to_datetime(Timestamp::from_millisecond(now_ms).ok()?).date();
+    let dated = time_of_day(text).map(|time| format!("{today}T{time}"));
+    let ms = parse_time_in(dated.as_deref().unwrap_or(text), now_ms, Some(&zone))?;
+    Timestamp::from_millisecond(ms).ok()
 }
 
 /// Parses `start[:end]`.
@@ -286,6 +281,28 @@ mod tests {
                 "{text}"
             );
             assert_eq!(parse_offset(text, NOW).unwrap(), from, "{text}");
+        }
+    }
+
+    #[test]
+    fn typed_times_are_in_the_zone_of_the_screen() {
+        let zone = TimeZone::fixed(jiff::tz::offset(9));
+        for (text, argument) in [
+            ("2027-01-08 09:50", "@2027-01-08T00:50:00Z"),
+            ("2027-01-08 9:50", "@2027-01-08T00:50:00Z"),
+            ("08.01.2027 09:50", "@2027-01-08T00:50:00Z"),
+            ("Jan 8, 2027 9:50 AM", "@2027-01-08T00:50:00Z"),
+            ("08.01.2027", "@2027-01-07T15:00:00Z"),
+            ("@20270108", "@2027-01-07T15:00:00Z"),
+            ("08.01.2027 9:50 UTC", "@2027-01-08T09:50:00Z"),
+            ("2027-01-08T09:50+01:00", "@2027-01-08T08:50:00Z"),
+            ("9:50", "@2025-06-16T00:50:00Z"),
+            ("20270108", "20270108"),
+            ("@1700000000", "@1700000000"),
+            ("-1h", "@-1h"),
+            ("end", "end"),
+        ] {
+            assert_eq!(parse_typed(text, NOW, &zone).unwrap().1, argument, "{text}");
         }
     }
 

@@ -109,7 +109,8 @@ pub(super) fn check_timestamp(ms: i64) -> Result<i64, String> {
     }
 }
 
-fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64> {
+/// Like [`parse_time`], with local times in `zone`.
+pub(super) fn parse_time_in(text: &str, now_ms: i64, zone: Option<&TimeZone>) -> Option<i64> {
     if text.is_empty() {
         return None;
     }
