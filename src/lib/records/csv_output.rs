@@ -113,6 +113,14 @@ impl CsvWriter {
         (std::mem::take(&mut self.held_text), std::mem::take(&mut self.held_rows))
     }
 
+    /// Appends the header of a table of records, unless a header has been written.
+    pub fn write_record_header(&mut self, out: &mut Vec<u8>) {
+        if self.needs_header {
+            self.needs_header = false;
+            self.write_header(out, &RECORD_COLUMNS);
+        }
+    }
+
     /// Appends a record with its metadata.
     pub fn write_record(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>) {
         let mut rows = CsvRows::new(self.cells);
@@ -153,10 +161,7 @@ impl CsvWriter {
             self.positions.extend(rows.cells(row).map(|(_, position)| position));
         }
         if kind == RowKind::Record {
-            if self.needs_header {
-                self.needs_header = false;
-                self.write_header(out, &RECORD_COLUMNS);
-            }
+            self.write_record_header(out);
         } else if *self.has_objects.get_or_insert(is_object) != is_object {
             return Err("only some results are objects, so the others have no columns; end the \
                         expression with '| objects' to leave those out"

@@ -12,6 +12,11 @@ pub trait Reporter: Sync {
     /// Reports a detail that helps with troubleshooting.
     fn debug(&self, message: &str);
 
+    /// Reports a problem of one group, which a table of groups can show in its row.
+    fn warn_about_group(&self, _group: &str, message: &str) {
+        self.warn(message);
+    }
+
     /// Returns where the operation records what it does. Without one, outages are not reported.
     fn status(&self) -> Option<&Status> {
         None

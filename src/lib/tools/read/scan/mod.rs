@@ -221,6 +221,11 @@ impl Scanner {
         self.problems.iter().map(warning)
     }
 
+    /// Returns whether a record was left out because the search could not judge it.
+    pub fn has_skipped(&self) -> bool {
+        self.problems.iter().any(|problem| problem.kind == ProblemKind::Skipped)
+    }
+
     /// Passes the matches in `ranges` to `sink`, in offset order within each partition. Returns
     /// each range's outer timestamps.
     pub fn read(&mut self, ranges: Ranges, sink: &mut Sink<'_>) -> Result<Timestamps> {
