@@ -175,10 +175,13 @@ impl GroupState {
                 0 => String::new(),
                 count => format!(" (and in {})", count_of(count as u64, "other partition")),
             };
-            reporter.warn(&format!(
-                "the lag of group '{name}' is unknown: its offset {offset} in {tp} is past the \
+            reporter.warn_about_group(
+                name,
+                &format!(
+                    "the lag of group '{name}' is unknown: its offset {offset} in {tp} is past the \
                  end of the log at {end}{others}; choose a new offset with 'klog group reset'"
-            ));
+                ),
+            );
         }
 
         let held_back = self.held_back(lags);
@@ -193,7 +196,7 @@ impl GroupState {
             TotalLag { counted: Some(0), .. } if held_back > 0 => describe_held_back(held_back),
             TotalLag { .. } => return,
         };
-        reporter.warn(&format!("the lag of group '{name}' excludes {excluded}"));
+        reporter.warn_about_group(name, &format!("the lag of group '{name}' excludes {excluded}"));
     }
 
     /// Counts the offsets that open transactions keep out of the lag.
