@@ -151,6 +151,12 @@ fn records_with_schemas() {
 }
 
 #[test]
+fn windowed_keys() {
+    let (node, url) = node_with_registry();
+    check_against("windows", &node, &[("KLOG_SCHEMA_REGISTRY_URL", &url)]);
+}
+
+#[test]
 fn bad_records() {
     let (node, url) = node_with_registry();
     check_against(

@@ -9,7 +9,8 @@ use klog::internal::protocol::api::k16_list_groups::{
     ListGroupsRequest, ListGroupsResponse, ResponseGroup,
 };
 
-use crate::support::cli::{check, klog, lines, ok};
+use crate::support::cli::{check, klog, lines, ok, run_words};
+use crate::support::member::Member;
 use crate::support::proxy::ProxiedNode;
 use crate::support::raw::RawConnection;
 use crate::support::{Node, TEST_TIMEOUT, until};
@@ -623,8 +624,8 @@ fn dry_run_reports_what_would_fail() {
     check("forget g t", 1, "GROUP_SUBSCRIBED_TO_TOPIC");
 }
 
-/// Apache Kafka lists share and streams groups, but describes them as nonexistent through the
-/// classic and consumer group APIs.
+/// Apache Kafka lists share and streams groups even if the APIs that describe them are disabled.
+/// The classic and consumer group APIs describe them as nonexistent.
 #[test]
 fn share_and_streams_groups_are_not_reported_as_dead() {
     let proxy = ProxiedNode::start();
@@ -721,11 +722,22 @@ fn connect_workers_are_not_shown_as_consumers_without_partitions() {
         |subcommand| String::from_utf8(ok(&node, &["group", subcommand, "workers"], b"")).unwrap();
     assert!(shown("list").contains("\tconnect/sessioned\t"), "{}", shown("list"));
     assert!(shown("describe").ends_with("\t-\n"), "{}", shown("describe"));
-    let rejected = klog(&node, &["consume", "t", "-g", "workers", "-e"], b"");
-    assert!(
-        String::from_utf8_lossy(&rejected.stderr).contains("choose another group with -g"),
-        "{rejected:?}"
-    );
+    run_words(&node, "consume t -g workers -e", "")
+        .assert_failure(1, &["not consumers, but of the type 'connect'", "choose another with -g"]);
+}
+
+#[test]
+fn refused_consumer_learns_the_assignor_of_the_group() {
+    let node = Node::start_with(&["--set", "group.initial.rebalance.delay.ms=0"]);
+    ok(&node, &["produce", "t"], b"1\n");
+    ok(&node, &["group", "reset", "g", "--to", "0", "-t", "t", "-y"], b"");
+    let mut member = Member::join(RawConnection::connect(node.address()).unwrap(), "g", &["t"]);
+    member.sync(&[("t", 0)]);
+
+    let words = "consume t -g g -e -X partition.assignment.strategy=roundrobin";
+    let refused = run_words(&node, words, "")
+        .assert_failure(1, &["use the assignor 'range'", "partition.assignment.strategy=range"]);
+    assert!(!refused.stderr.contains("Streams"), "{}", refused.stderr);
 }
 
 /// librdkafka commits no offset for a partition from which it has consumed nothing.
