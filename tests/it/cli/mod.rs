@@ -43,6 +43,7 @@ mod shipping_formats;
 mod shipping_positions;
 mod slow_reader;
 mod stale_leaders;
+mod streams;
 mod terminal;
 mod throttling;
 mod time_range;
