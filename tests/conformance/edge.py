@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Edge cases of Kafka's wire: hand-made requests, and what Apache Kafka 4.3.1 answers to each.
+"""Edge cases of Kafka's wire: hand-made requests, and what Apache Kafka answers to each.
 
   edge.py HOST:PORT                  run every cases_*.py beside this file, compare with expected.json
   edge.py HOST:PORT --only produce/  those whose name contains the words;  -v  also what came back, and the whole of it where it differs
