@@ -16,7 +16,7 @@ use crate::types::{BrokerId, TopicName, TopicPartition};
 /// The member epoch of a heartbeat that leaves the group.
 const LEAVE_EPOCH: i32 = -1;
 
-/// What a member of a streams group runs.
+/// The process and the tasks of a member of a streams group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberTasks {
     /// The instance of the application. Each of its threads is a member.

@@ -11,7 +11,7 @@ use crate::records::jsonl;
 const TIME_MAX_MS: i64 = 253_402_300_799_999;
 const WINDOWS: [Window; 3] = [Window::Time, Window::Session, Window::Store];
 
-/// What follows the inner key.
+/// The layout of the bytes after the inner key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Window {
     /// The start, as `TimeWindowedSerializer` writes it. The size is not stored.
@@ -84,7 +84,7 @@ impl Window {
         times.are_valid().then_some((inner, times))
     }
 
-    /// Says why [`Window::split`] has failed, and names a layout that fits.
+    /// Returns the error for a key that [`Window::split`] rejects. It names a layout that fits.
     pub(super) fn mismatch(self, stored: &[u8]) -> String {
         let expected = match self {
             Window::Time => "the start of a window",
