@@ -164,6 +164,17 @@ impl Scanner {
     /// Checks the search, and connects.
     pub fn start(
         client: BoxFuture<'_, std::result::Result<Client, ClientError>>,
+        params: ScanParams<'_>,
+        limit: &ScanLimit,
+    ) -> Result<Scanner> {
+        Scanner::start_with(Progress::None, client, params, limit)
+    }
+
+    /// Like [`Scanner::start`]. A likely mistake in the search does not stop a scan that continues
+    /// an earlier one.
+    pub fn start_with(
+        progress: Progress,
+        client: BoxFuture<'_, std::result::Result<Client, ClientError>>,
         ScanParams { topic, mut pipeline, search, times, program }: ScanParams<'_>,
         limit: &ScanLimit,
     ) -> Result<Scanner> {
@@ -203,7 +214,7 @@ impl Scanner {
         let client = limit.wait(client)??;
         let topics = std::slice::from_ref(topic);
         let survey = limit.wait(Box::pin(survey::sample(&client, topics, &pipeline)))?;
-        survey.judge(Progress::None, &Silent)?;
+        survey.judge(progress, &Silent)?;
         Ok(Scanner {
             source: Source::new(Consumer::new(&client), &Silent),
             client,

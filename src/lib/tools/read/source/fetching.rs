@@ -1,7 +1,7 @@
 //! Lets a caller that buffers records limit the fetches, and tells it how far they have come.
 
-use super::Source;
-use crate::client::ClientError;
+use super::{Source, SourceEvent};
+use crate::client::{ClientError, Position};
 use crate::types::{Offset, TopicPartition};
 
 impl Source<'_> {
@@ -22,6 +22,17 @@ impl Source<'_> {
         } else {
             self.consumer.resume(tp);
         }
+    }
+
+    /// Continues an assigned partition without an end at `offset`, also if it has failed. Discards
+    /// its prefetched records.
+    pub fn seek(&mut self, tp: &TopicPartition, offset: Offset) -> Result<(), ClientError> {
+        self.consumer.seek(tp, Position::At(offset))?;
+        self.pending.retain(
+            |event| !matches!(event, SourceEvent::Records { fetched, .. } if fetched.tp() == tp),
+        );
+        self.open.insert(tp.clone());
+        Ok(())
     }
 
     /// Returns the offset after the last fetch of an assigned partition, or else its start. Unlike

@@ -49,6 +49,14 @@ impl Source<'_> {
         self.consumer.commit_each(&Vec::from_iter(offsets.iter().map(with_epoch)))
     }
 
+    /// Commits offsets that the caller has chosen, each with its metadata.
+    pub fn commit_with_metadata(
+        &self,
+        offsets: &[(TopicPartition, CommittedOffset)],
+    ) -> impl Future<Output = Result<CommitResults, ClientError>> + Send + use<> {
+        self.consumer.commit_each(offsets)
+    }
+
     /// Stops reading, and leaves the group if the source has joined one.
     pub async fn leave(self) -> Result<(), ClientError> {
         self.consumer.close().await
