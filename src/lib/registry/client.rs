@@ -1,4 +1,4 @@
-//! A blocking client for any Confluent-compatible schema registry.
+//! A blocking client for any Confluent-compatible schema registry, and for AWS Glue.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,7 +8,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::config::{Authorizer, RegistryConfig};
-use super::error::RegistryError;
+use super::error::{GlueErrorKind, RegistryError};
+use super::glue::{self, GlueAddress, GlueClient};
 use super::model::{
     CONTENT_TYPE, DEFAULT_CONTEXT, Guid, SchemaText, SubjectVersion, Version, has_encryption_rule,
     integer, qualify, split_context, string,
@@ -43,16 +44,23 @@ pub struct RegistryClient {
 #[derive(Debug)]
 struct Shared {
     config: RegistryConfig,
-    http: HttpClient,
-    authorizer: Option<Authorizer>,
+    api: Api,
     /// Schemas by the path of their id or GUID, with the subject as a query. Versions are not
     /// cached, because a hard delete frees their numbers.
     cache: Mutex<HashMap<String, SchemaText>>,
 }
 
-impl RegistryClient {
-    /// Loads the TLS files, if any. Does not connect.
-    pub fn new(config: RegistryConfig) -> Result<RegistryClient> {
+#[derive(Debug)]
+enum Api {
+    Confluent { http: HttpClient, authorizer: Option<Box<Authorizer>> },
+    Glue(Box<GlueClient>),
+}
+
+impl Api {
+    fn new(config: &RegistryConfig) -> Result<Api> {
+        if let Some(address) = GlueAddress::parse(config.url()) {
+            return Ok(Api::Glue(Box::new(GlueClient::new(address, config)?)));
+        }
         let http = HttpClient::with_proxy(
             config.endpoints(),
             &config.client.security.tls_client(),
@@ -65,8 +73,26 @@ impl RegistryClient {
             reason,
             cause: None,
         })?;
-        let shared = Arc::new(Shared { config, http, authorizer, cache: Mutex::default() });
+        Ok(Api::Confluent { http, authorizer: authorizer.map(Box::new) })
+    }
+}
+
+impl RegistryClient {
+    /// Loads the TLS files, if any. Does not connect.
+    pub fn new(config: RegistryConfig) -> Result<RegistryClient> {
+        let api = Api::new(&config)?;
+        let shared = Arc::new(Shared { config, api, cache: Mutex::default() });
         Ok(RegistryClient { shared, read_timeout: None })
+    }
+
+    /// Returns whether this is AWS Glue Schema Registry. Only its schemas and versions can be read.
+    pub fn is_glue(&self) -> bool {
+        self.glue().is_some()
+    }
+
+    /// Fails for Glue, as all methods do that change, check or configure schemas.
+    pub fn require_confluent(&self) -> Result<()> {
+        self.confluent().map(drop)
     }
 
     /// Limits how long a GET request waits for each server. Writes keep their longer timeout.
@@ -108,6 +134,10 @@ impl RegistryClient {
     /// Like [`RegistryClient::schema_by_id`], but prefers the context in which `subject` has this
     /// id. The references of the result name their context.
     pub fn schema_by_id_for(&self, id: i32, subject: Option<&str>) -> Result<SchemaText> {
+        if self.is_glue() {
+            let message = format!("{} has no schema id {id}, because Glue uses UUIDs", self.url());
+            return Err(RegistryError::Glue { kind: GlueErrorKind::UnknownId, message });
+        }
         let path = format!("/schemas/ids/{id}");
         let query = subject_query(subject);
         let requested_context = subject.map_or(DEFAULT_CONTEXT, |subject| split_context(subject).0);
@@ -176,6 +206,9 @@ impl RegistryClient {
     /// `subject` is used.
     pub fn schema_by_guid_for(&self, guid: Guid, subject: Option<&str>) -> Result<SchemaText> {
         let path = format!("/schemas/guids/{guid}");
+        if let Some(glue) = self.glue() {
+            return self.cached(path, &|| glue.schema(guid, self.read_timeout));
+        }
         self.cached(format!("{path}{}", subject_query(subject)), &|| {
             let response = self.get(&path)?;
             let text = self.well_formed(SchemaText::from_json(&response))?;
@@ -208,6 +241,9 @@ impl RegistryClient {
     /// Fetches the direct and indirect references of `text`, including soft-deleted ones, and
     /// parses it.
     pub fn parse(&self, text: &SchemaText) -> Result<Schema> {
+        if self.is_glue() {
+            return glue::parse(text);
+        }
         references::parse(text, DEFAULT_CONTEXT, &|subject, version| {
             let path =
                 format!("{}/versions/{version}?deleted={}", subject_path(subject), version > 0);
@@ -228,6 +264,9 @@ impl RegistryClient {
         version: Version,
         deleted: bool,
     ) -> Result<SubjectVersion> {
+        if let Some(glue) = self.glue() {
+            return glue.version(subject, version, self.read_timeout);
+        }
         self.well_formed(SubjectVersion::from_json(&self.version_json(subject, version, deleted)?))
     }
 
@@ -242,12 +281,18 @@ impl RegistryClient {
 
     /// Returns the sorted subjects; `deleted` includes soft-deleted ones.
     pub fn subjects(&self, deleted: bool) -> Result<Vec<String>> {
+        if let Some(glue) = self.glue() {
+            return glue.names(self.read_timeout);
+        }
         let response = self.get(&format!("/subjects?deleted={deleted}"))?;
         self.sorted(response)
     }
 
     /// Returns the sorted versions of a subject; `deleted` includes soft-deleted ones.
     pub fn versions(&self, subject: &str, deleted: bool) -> Result<Vec<i32>> {
+        if let Some(glue) = self.glue() {
+            return glue.versions(subject, self.read_timeout);
+        }
         let path = format!("{}/versions?deleted={deleted}", subject_path(subject));
         let response = self.get(&path)?;
         self.sorted(response)
@@ -416,6 +461,26 @@ impl RegistryClient {
         Ok(())
     }
 
+    fn glue(&self) -> Option<&GlueClient> {
+        match &self.shared.api {
+            Api::Glue(glue) => Some(glue),
+            Api::Confluent { .. } => None,
+        }
+    }
+
+    fn confluent(&self) -> Result<(&HttpClient, Option<&Authorizer>)> {
+        match &self.shared.api {
+            Api::Confluent { http, authorizer } => Ok((http, authorizer.as_deref())),
+            Api::Glue(_) => Err(RegistryError::Glue {
+                kind: GlueErrorKind::Unsupported,
+                message: format!(
+                    "Glue is read-only in klog, which can only list and get the schemas of {}",
+                    self.url()
+                ),
+            }),
+        }
+    }
+
     fn cached(&self, key: String, fetch: &dyn Fn() -> Result<SchemaText>) -> Result<SchemaText> {
         let lock = || self.shared.cache.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(text) = lock().get(&key) {
@@ -447,22 +512,25 @@ impl RegistryClient {
     }
 
     fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
+        let (http, authorizer) = self.confluent()?;
         if self.shared.config.read_only && !changes_nothing(&method, path) {
             return Err(RegistryError::ReadOnly { url: self.url().to_owned() });
         }
         let text = body.map(Value::to_string);
         let body = text.as_deref().map(|text| HttpBody { content_type: CONTENT_TYPE, text });
         let send = |authorization: Option<&Password>| {
-            let response = self.shared.http.send_request(HttpRequest {
+            let response = http.send_request(HttpRequest {
                 method: &method,
                 path,
                 body,
                 authorization,
+                headers: &[],
+                is_transient: None,
                 timeout: if method == Method::GET { self.read_timeout } else { None },
             });
             response.map_err(|error| RegistryError::unreachable(self.url(), &error))
         };
-        let Some(authorizer) = &self.shared.authorizer else {
+        let Some(authorizer) = authorizer else {
             let response = send(None)?;
             return self.decode(&response);
         };

@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use percent_encoding::percent_decode_str;
 use ureq::http::Uri;
 
+use super::glue::{self, GlueAddress};
 use super::model::CONTENT_TYPE;
 use crate::client::sasl::{CredentialProvider, Secret};
 use crate::client::{
@@ -109,7 +110,7 @@ const ROWS: &[Row] = &[
     },
     Row {
         key: URL_PROPERTY,
-        expects: "http[s]://HOST[:PORT][/PATH], comma-separated",
+        expects: "http[s]://HOST[:PORT][/PATH], comma-separated, or glue://REGION/REGISTRY",
         is_secret: false,
         apply: RegistryConfig::set_urls,
     },
@@ -178,7 +179,7 @@ pub struct RegistryConfig {
     headers: BTreeMap<&'static str, Password>,
     /// The authorization header of each URL that contained credentials.
     url_credentials: BTreeMap<String, Password>,
-    /// Only its TLS and OAuth properties and its proxy are used.
+    /// Only its TLS, OAuth and AWS properties and its proxy are used.
     pub(super) client: ClientConfig,
 }
 
@@ -243,9 +244,21 @@ impl RegistryConfig {
         &self.url
     }
 
-    /// Whether requests carry a password, a token or a client certificate.
+    /// Whether the URL names AWS Glue Schema Registry.
+    pub fn is_glue(&self) -> bool {
+        self.url.starts_with(glue::SCHEME)
+    }
+
+    /// Signs requests to Glue as the identity that the `sasl.aws.*` properties of a Kafka client
+    /// select.
+    pub fn inherit_aws(&mut self, client: &ClientConfig) {
+        self.client.security.credential_source = client.security.credential_source.clone();
+    }
+
+    /// Whether requests carry a signature, a password, a token or a client certificate.
     pub fn has_credentials(&self) -> bool {
-        self.headers.contains_key(AUTHORIZATION)
+        self.is_glue()
+            || self.headers.contains_key(AUTHORIZATION)
             || self.uses_oauth
             || self.inherited.is_some()
             || self.url.split(',').any(|url| self.url_credentials.contains_key(url))
@@ -260,6 +273,7 @@ impl RegistryConfig {
     /// Whether the caller should pass its SASL configuration to [`RegistryConfig::inherit_sasl`].
     pub fn inherits_sasl(&self) -> bool {
         match self.inherits {
+            _ if self.is_glue() => false,
             Some(Scheme::Basic) => true,
             // The registry's own token endpoint takes precedence.
             Some(Scheme::Bearer) => self.client.security.oauth.endpoint.is_none(),
@@ -385,6 +399,10 @@ impl RegistryConfig {
     }
 
     fn set_urls(&mut self, value: &str) -> Option<()> {
+        if value.starts_with(glue::SCHEME) {
+            self.url = GlueAddress::parse(value)?.url();
+            return Some(());
+        }
         let mut urls = Vec::new();
         for url in value.split(',').map(str::trim) {
             let (scheme, rest) =

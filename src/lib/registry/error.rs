@@ -53,6 +53,35 @@ pub enum RegistryError {
     /// A schema cannot be parsed.
     #[error("{0}")]
     Schema(String),
+    /// A call of AWS Glue Schema Registry failed.
+    #[error("{message}")]
+    Glue {
+        /// The cause.
+        kind: GlueErrorKind,
+        /// Names the registry, and has Glue's explanation if there is one.
+        message: String,
+    },
+}
+
+/// The causes of [`RegistryError::Glue`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GlueErrorKind {
+    /// No schema has this name.
+    UnknownSchema,
+    /// The schema has no usable version with this number.
+    UnknownVersion,
+    /// No version has this id.
+    UnknownId,
+    /// There are no credentials, or AWS has rejected them.
+    Unauthenticated,
+    /// An IAM policy does not allow the operation.
+    Denied,
+    /// Glue has throttled or failed the request, also when it was retried.
+    Unavailable,
+    /// klog only reads schemas from Glue.
+    Unsupported,
+    /// Any other cause.
+    Other,
 }
 
 impl RegistryError {
@@ -77,6 +106,11 @@ impl RegistryError {
     /// Whether the subject, version, schema or config does not exist. A plain 404, as from a wrong
     /// URL, does not count.
     pub fn is_not_found(&self) -> bool {
-        matches!(self, RegistryError::Rejected { code: 40401..=40499, .. })
+        use GlueErrorKind::{UnknownId, UnknownSchema, UnknownVersion};
+        matches!(
+            self,
+            RegistryError::Rejected { code: 40401..=40499, .. }
+                | RegistryError::Glue { kind: UnknownSchema | UnknownVersion | UnknownId, .. }
+        )
     }
 }

@@ -59,7 +59,7 @@ pub struct SubjectVersion {
     pub subject: String,
     /// The version, from 1.
     pub version: i32,
-    /// The schema id.
+    /// The schema id. It is 0 in Glue, where a version has only a GUID.
     pub id: i32,
     /// The schema GUID. Older registries have none.
     pub guid: Option<Guid>,
@@ -138,6 +138,19 @@ impl Reference {
 }
 
 impl SubjectVersion {
+    /// Returns the schema id, unless the version is Glue's.
+    pub fn numeric_id(&self) -> Option<i32> {
+        Some(self.id).filter(|id| *id != 0 || self.guid.is_none())
+    }
+
+    /// Returns what records name the version by: its id, or in Glue its GUID.
+    pub fn shown_id(&self) -> String {
+        match (self.numeric_id(), self.guid) {
+            (None, Some(guid)) => guid.to_string(),
+            _ => self.id.to_string(),
+        }
+    }
+
     pub(super) fn from_json(object: &Value) -> Result<SubjectVersion, String> {
         Ok(SubjectVersion {
             subject: string(object, "subject")?,

@@ -68,6 +68,12 @@ pub fn serializer(
                 error => error,
             })
         }
+        (Some(registry), _) if registry.is_glue() => {
+            let path = file.path.display();
+            let failure =
+                Failure::usage(format!("cannot register {path}: Glue is read-only in klog"));
+            return Err(failure.hint("name a schema from 'klog schema list'").into());
+        }
         (Some(_), Some(_)) if out.dry_run => Serializer::bare(&file),
         (Some(registry), Some(subject)) => {
             let (serializer, added) =

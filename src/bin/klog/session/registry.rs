@@ -235,6 +235,9 @@ pub fn find(ctx: &Context, flag_url: Option<&str>) -> anyhow::Result<Option<Regi
         config.set_proxy(url).with_context(|| name.clone())?;
     }
 
+    if config.is_glue() {
+        config.inherit_aws(&config::config(&quiet)?.client);
+    }
     if config.inherits_sasl() {
         let SessionConfig { client, secret_store, .. } = config::config(&quiet)?;
         selection.check_inherited_secret(secret_store, &config, &file, &quiet)?;

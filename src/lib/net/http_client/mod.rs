@@ -70,6 +70,10 @@ pub struct HttpRequest<'a> {
     pub body: Option<HttpBody<'a>>,
     /// Sent to the endpoints that have no such header of their own.
     pub authorization: Option<&'a Password>,
+    /// Sent to every endpoint.
+    pub headers: &'a [(&'static str, Password)],
+    /// Recognises responses to retry, for a service that throttles with another status than 429.
+    pub is_transient: Option<fn(&HttpResponse) -> bool>,
     /// Replaces [`HttpPolicy::timeout`].
     pub timeout: Option<Duration>,
 }
@@ -138,7 +142,15 @@ impl HttpClient {
         path: &str,
         body: Option<HttpBody<'_>>,
     ) -> io::Result<HttpResponse> {
-        self.send_request(HttpRequest { method, path, body, authorization: None, timeout: None })
+        self.send_request(HttpRequest {
+            method,
+            path,
+            body,
+            authorization: None,
+            headers: &[],
+            is_transient: None,
+            timeout: None,
+        })
     }
 
     /// Like [`HttpClient::send`], with credentials that change over time.
@@ -151,7 +163,7 @@ impl HttpClient {
             let delay = self.policy.backoff.jittered(retry);
             let delay = delay.max(response.retry_after.unwrap_or_default());
             let retry_at = Instant::now() + delay;
-            if !response.is_retriable(method) || retry_at + round_began.elapsed() > deadline {
+            if !response.is_retriable(request) || retry_at + round_began.elapsed() > deadline {
                 break;
             }
             while let Some(left) = retry_at.checked_duration_since(Instant::now()) {
@@ -185,7 +197,7 @@ impl HttpClient {
                 attempt => attempt,
             };
             match attempt {
-                Ok(response) if !response.is_retriable(method) => {
+                Ok(response) if !response.is_retriable(request) => {
                     self.preferred.store(index, Ordering::Relaxed);
                     return Ok(response);
                 }
@@ -253,7 +265,7 @@ impl Server {
 
     fn send(
         &self,
-        HttpRequest { method, path, body, authorization, timeout }: HttpRequest<'_>,
+        HttpRequest { method, path, body, authorization, headers, timeout, .. }: HttpRequest<'_>,
         policy: HttpPolicy,
     ) -> io::Result<HttpResponse> {
         let timeout = timeout.unwrap_or(policy.timeout);
@@ -263,7 +275,7 @@ impl Server {
         let exchange = || -> Result<HttpResponse, ureq::Error> {
             let mut request =
                 Request::builder().method(method).uri(format!("{}{path}", self.endpoint.url));
-            for (name, value) in &self.endpoint.headers {
+            for (name, value) in self.endpoint.headers.iter().chain(headers) {
                 request = request.header(*name, value.reveal());
             }
             if let Some(value) = authorization
@@ -301,10 +313,14 @@ impl Server {
 impl HttpResponse {
     /// A DELETE that failed with 5xx may have been applied, and repeating it could delete something
     /// else, such as the next "latest" version.
-    fn is_retriable(&self, method: &Method) -> bool {
+    fn is_retriable(&self, request: HttpRequest<'_>) -> bool {
+        if request.is_transient.is_some_and(|is_transient| is_transient(self)) {
+            return true;
+        }
         let is_transient =
             self.status.is_server_error() && self.status != StatusCode::NOT_IMPLEMENTED;
-        self.status == StatusCode::TOO_MANY_REQUESTS || (is_transient && *method != Method::DELETE)
+        self.status == StatusCode::TOO_MANY_REQUESTS
+            || (is_transient && *request.method != Method::DELETE)
     }
 }
 

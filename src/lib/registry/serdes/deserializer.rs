@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use super::glue::{self, has_glue_header};
 use super::payload::{Payload, PayloadCodec, redact};
 use super::prefix::Tagged;
 use super::{LocalSchema, Primitive, RecordPart, SchemaId, SerdeError};
@@ -17,6 +18,9 @@ const CACHED_SCHEMAS_MAX: usize = 1000;
 /// the request took. Otherwise every record would wait for a registry that is down.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 const BACKOFF_FACTOR: u32 = 4;
+/// Why a key or a value with Glue's header cannot be decoded.
+pub const NEEDS_GLUE: &str =
+    "its schema is in AWS Glue, so it needs the registry glue://REGION/REGISTRY";
 
 /// How to decode a key or a value.
 #[derive(Clone, Debug)]
@@ -201,12 +205,15 @@ impl Deserializer {
             }
             Decoding::Local(local) => {
                 let local = local.clone();
-                let tagged =
-                    if has_id && !local.is_bare { Tagged::read(bytes, header) } else { None };
+                let is_tagged = has_id && !local.is_bare;
+                let inflated = if is_tagged { glue::inflate(bytes, header)? } else { bytes.into() };
+                let tagged = if is_tagged { Tagged::read(&inflated, header) } else { None };
+                let bytes = &*inflated;
                 return self.decode_local(&local, options, topic, bytes, tagged, out).map(Some);
             }
         };
 
+        let bytes = &*glue::inflate(bytes, header)?;
         let tagged = Tagged::read(bytes, header).ok_or_else(|| missing_id_error(bytes, header))?;
         let id = tagged.id;
         let codec = self.look_up(topic, id)?.as_ref().map_err(SerdeError::clone)?;
@@ -225,6 +232,9 @@ impl Deserializer {
         else {
             return Ok(false);
         };
+        if registry.is_glue() {
+            return Ok(true);
+        }
         if let Some(known) = self.foreign_ids.get(topic).and_then(|ids| ids.get(&id)) {
             return Ok(*known);
         }
@@ -259,7 +269,10 @@ impl Deserializer {
     /// Returns a hash of the registered schema that `bytes` start with, and their payload. If both are
     /// equal for two records, so are the decoded forms. Returns `None` unless that is certain.
     pub fn identify<'b>(&mut self, topic: &str, bytes: &'b [u8]) -> Option<(u128, &'b [u8])> {
-        if self.registry.is_none() || !has_schema_id(bytes, None) {
+        if self.registry.is_none()
+            || !has_schema_id(bytes, None)
+            || glue::is_compressed(bytes, None)
+        {
             return None;
         }
         let tagged = Tagged::read(bytes, None)?;
@@ -310,11 +323,12 @@ impl Deserializer {
             }
             (None, _) => None,
         };
-        let Some(PayloadCodec { schema, .. }) = codec else { return Declaration::Unknown };
+        let Some(codec @ PayloadCodec { schema, .. }) = codec else { return Declaration::Unknown };
         if decoded.layout != Layout::Tagged || schema.schema_type() != SchemaType::Protobuf {
             return schema.declares(&[], path);
         }
-        let indexes = Tagged::read(original, header).map(|mut tagged| tagged.take_indexes());
+        let Ok(original) = glue::inflate(original, header) else { return Declaration::Unknown };
+        let indexes = Tagged::read(&original, header).map(|mut tagged| tagged.take_indexes(codec));
         let Some(Ok(indexes)) = indexes else { return Declaration::Unknown };
         schema.declares(if indexes.is_empty() { &[0] } else { indexes.as_slice() }, path)
     }
@@ -346,16 +360,16 @@ impl Deserializer {
             };
         }
 
-        // Only an Avro payload can itself start with a zero byte.
+        // Only an Avro payload can itself start with a magic byte.
         let schema_type = local.codec.schema.schema_type();
         let may_be_bare = schema_type == SchemaType::Avro && tagged.payload.len() < bytes.len();
         if may_be_bare && local.codec.fits(bytes) {
             if writer.into_iter().chain([&local.codec]).any(|codec| codec.fits(tagged.payload)) {
-                return Err(SerdeError::Data(
-                    "the first 5 bytes could be a schema id or data; use the registry for an id, \
-                     or bare:FILE for data"
-                        .into(),
-                ));
+                return Err(SerdeError::Data(format!(
+                    "the first {} bytes could be a schema id or data; use the registry for an id, \
+                     or bare:FILE for data",
+                    bytes.len() - tagged.payload.len()
+                )));
             }
             return Ok(with_file(local.codec.decode(options, bytes, out)?, Layout::Bare));
         }
@@ -432,27 +446,25 @@ impl Deserializer {
     /// Caches a schema, or the fact that it is missing or invalid. Other failures may pass, so they
     /// are not cached.
     fn fetch(&mut self, id: SchemaId) -> Result<(), SerdeError> {
-        let registry = self
-            .registry
-            .as_ref()
-            .ok_or_else(|| SerdeError::Schema("no schema registry is configured".to_owned()))?;
-        let subject = self.part.subject(&self.topic);
-        let text = match id {
-            SchemaId::Id(id) => registry.schema_by_id_for(id, Some(&subject)),
-            SchemaId::Guid(guid) => registry.schema_by_guid_for(guid, Some(&subject)),
-        };
+        let is_glue = matches!(id, SchemaId::Glue(_));
+        let registry = self.registry.as_ref().ok_or_else(|| {
+            let reason = if is_glue { NEEDS_GLUE } else { "no schema registry is configured" };
+            SerdeError::Schema(reason.to_owned())
+        })?;
 
-        let codec = match text {
-            Err(error) if error.is_not_found() => Err(SerdeError::Data(format!(
+        let codec = match id.fetch(registry, &self.part.subject(&self.topic))? {
+            None if is_glue && !registry.is_glue() => Err(SerdeError::Data(NEEDS_GLUE.to_owned())),
+            None => Err(SerdeError::Data(format!(
                 "schema {id} is not in the registry at {}",
                 registry.url()
             ))),
-            Err(error) => return Err(error.into()),
-            Ok(text) => match registry.parse(&text) {
+            Some(text) => match registry.parse(&text) {
                 Err(RegistryError::Schema(reason)) => {
                     Err(SerdeError::Schema(format!("schema {id}: {reason}")))
                 }
-                schema => Ok(PayloadCodec::new(schema?).identified(&text, registry.url())),
+                schema => {
+                    Ok(PayloadCodec::registered(registry, schema?).identified(&text, registry))
+                }
             },
         };
 
@@ -472,6 +484,7 @@ pub fn has_schema_id(bytes: &[u8], header: Option<&[u8]>) -> bool {
     // A small big-endian number looks like id 0.
     header.is_some()
         || matches!(Tagged::read(bytes, None), Some(Tagged { id: SchemaId::Id(1..), .. }))
+        || has_glue_header(bytes)
 }
 
 fn decode_registered(
@@ -509,14 +522,14 @@ fn decode_tagged(
     if codec.schema.schema_type() != SchemaType::Protobuf {
         return codec.decode(options, tagged.payload, out);
     }
-    let indexes = tagged.take_indexes()?;
+    let indexes = tagged.take_indexes(codec)?;
     codec.schema.decode_message(&indexes, options, tagged.payload, out).map(Payload::json)
 }
 
 /// Returns the payload, unless it is another message of the file than the named one.
 fn named_payload<'a>(local: &LocalSchema, mut tagged: Tagged<'a>) -> Result<&'a [u8], SerdeError> {
     let schema = &local.codec.schema;
-    let indexes = tagged.take_indexes()?;
+    let indexes = tagged.take_indexes(&local.codec)?;
     let indexes = if indexes.is_empty() { &[0] } else { indexes.as_slice() };
     // Indexes that the file lacks are accepted, because it may be an excerpt of the writer's
     // schema.
@@ -531,7 +544,7 @@ fn named_payload<'a>(local: &LocalSchema, mut tagged: Tagged<'a>) -> Result<&'a 
 }
 
 /// Appends the schema id and the message indexes that `original` starts with, and the payload for
-/// `input`.
+/// `input`, which is compressed if that of `original` is.
 fn encode_after_prefix(
     codec: &PayloadCodec,
     decoded: Decoded,
@@ -541,10 +554,17 @@ fn encode_after_prefix(
     scalars: Scalars,
     out: &mut Vec<u8>,
 ) -> Result<(), DataError> {
+    if decoded.layout != Layout::Bare && glue::is_compressed(original, header) {
+        let inflated = glue::inflate(original, header)?;
+        let mut record = Vec::new();
+        encode_after_prefix(codec, decoded, &inflated, header, input, scalars, &mut record)?;
+        glue::deflate(&record, out);
+        return Ok(());
+    }
     let tagged = if decoded.layout == Layout::Bare { None } else { Tagged::read(original, header) };
     let Some(mut tagged) = tagged else { return codec.encode(input, scalars, out) };
     let is_protobuf = codec.schema.schema_type() == SchemaType::Protobuf;
-    let indexes = is_protobuf.then(|| tagged.take_indexes()).transpose()?;
+    let indexes = is_protobuf.then(|| tagged.take_indexes(codec)).transpose()?;
     out.extend_from_slice(&original[..original.len() - tagged.payload.len()]);
     match indexes {
         Some(indexes) if decoded.layout != Layout::Named => {

@@ -5,7 +5,7 @@ use serde_json::Value;
 use siphasher::sip128::SipHasher13;
 
 use super::prefix::{read_count, write_count};
-use crate::registry::SchemaText;
+use crate::registry::{RegistryClient, SchemaText};
 use crate::schema::{Anomaly, DataError, DecodeOptions, Scalars, Schema, SchemaType};
 
 #[derive(Clone, Debug)]
@@ -14,6 +14,8 @@ pub(super) struct PayloadCodec {
     shape: Shape,
     /// Is equal for registered schemas that decode alike, also in two registries.
     pub identity: Option<u128>,
+    /// See [`Schema::messages_by_name`].
+    pub messages_by_name: Vec<Vec<usize>>,
 }
 
 /// Describes a decoded payload.
@@ -56,14 +58,25 @@ impl PayloadCodec {
             (Some("bytes"), None) if !declared.is_array() => Shape::Bytes,
             _ => Shape::Other,
         };
-        PayloadCodec { schema, shape, identity: None }
+        PayloadCodec { messages_by_name: schema.messages_by_name(), schema, shape, identity: None }
     }
 
-    /// Notes the text of the schema, and the URL of its registry.
-    pub fn identified(self, text: &SchemaText, url: &str) -> PayloadCodec {
+    /// Like [`PayloadCodec::new`], for records in the format of `registry`.
+    pub fn registered(registry: &RegistryClient, schema: Schema) -> PayloadCodec {
+        let mut codec = PayloadCodec::new(schema);
+        if registry.is_glue() && codec.shape == Shape::Bytes {
+            codec.shape = Shape::Other;
+        }
+        codec
+    }
+
+    /// Notes the text of the schema, and its registry.
+    pub fn identified(self, text: &SchemaText, registry: &RegistryClient) -> PayloadCodec {
         // A reference can mean another schema in another registry.
-        let scope = if text.references.is_empty() { "" } else { url };
-        let identity = format!("{scope} {:?} {:?}", text.references, self.schema);
+        let scope = if text.references.is_empty() { "" } else { registry.url() };
+        // Glue numbers Protobuf messages in another way.
+        let is_glue = registry.is_glue();
+        let identity = format!("{is_glue} {scope} {:?} {:?}", text.references, self.schema);
         PayloadCodec {
             identity: Some(SipHasher13::new().hash(identity.as_bytes()).as_u128()),
             ..self

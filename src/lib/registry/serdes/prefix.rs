@@ -5,12 +5,17 @@
 //! | 1 | The magic byte: 0 for an id, 1 for a GUID |
 //! | 4 or 16 | The big-endian id, or the GUID |
 //! | 1 or more | Protobuf only: the number of message indexes, then each, as zigzag varints. A single 0 stands for `[0]` |
+//!
+//! [`glue`] has the format of AWS Glue.
 
 use std::fmt;
 
 use prost_reflect::prost::{decode_length_delimiter, encode_length_delimiter};
 
-use crate::registry::Guid;
+use super::glue;
+use super::payload::PayloadCodec;
+use crate::registry::client::optional;
+use crate::registry::{Guid, RegistryClient, RegistryError, SchemaText};
 use crate::schema::DataError;
 
 /// More than the nesting that a schema may have.
@@ -23,6 +28,28 @@ pub enum SchemaId {
     Id(i32),
     /// By its fingerprint.
     Guid(Guid),
+    /// By the UUID of its version in AWS Glue.
+    Glue(Guid),
+}
+
+impl SchemaId {
+    /// Returns the schema as consumers of the topic of `subject` get it, or `None` if the registry
+    /// lacks it.
+    pub(super) fn fetch(
+        self,
+        registry: &RegistryClient,
+        subject: &str,
+    ) -> Result<Option<SchemaText>, RegistryError> {
+        optional(match (self, registry.is_glue()) {
+            (SchemaId::Id(id), false) => registry.schema_by_id_for(id, Some(subject)),
+            (SchemaId::Guid(guid), false) | (SchemaId::Glue(guid), true) => {
+                registry.schema_by_guid_for(guid, Some(subject))
+            }
+            (SchemaId::Id(_) | SchemaId::Guid(_), true) | (SchemaId::Glue(_), false) => {
+                return Ok(None);
+            }
+        })
+    }
 }
 
 impl fmt::Display for SchemaId {
@@ -30,6 +57,7 @@ impl fmt::Display for SchemaId {
         match self {
             SchemaId::Id(id) => write!(f, "id {id}"),
             SchemaId::Guid(guid) => write!(f, "GUID {guid}"),
+            SchemaId::Glue(uuid) => write!(f, "version {uuid}"),
         }
     }
 }
@@ -44,7 +72,8 @@ pub(super) struct Tagged<'a> {
 }
 
 impl<'a> Tagged<'a> {
-    /// Reads the id from the header if there is one, and otherwise from the start of `bytes`.
+    /// Reads the id from the header if there is one, and otherwise from the start of `bytes`. The
+    /// payload is compressed unless `bytes` come from [`glue::inflate`].
     pub fn read(bytes: &'a [u8], header: Option<&'a [u8]>) -> Option<Tagged<'a>> {
         let (id, rest) = match header.unwrap_or(bytes) {
             [0, rest @ ..] => rest
@@ -52,6 +81,9 @@ impl<'a> Tagged<'a> {
                 .map(|(id, rest)| (SchemaId::Id(i32::from_be_bytes(*id)), rest))?,
             [1, rest @ ..] => {
                 rest.split_first_chunk().map(|(guid, rest)| (SchemaId::Guid(Guid(*guid)), rest))?
+            }
+            [glue::MAGIC, glue::PLAIN | glue::ZLIB, rest @ ..] if header.is_none() => {
+                rest.split_first_chunk().map(|(uuid, rest)| (SchemaId::Glue(Guid(*uuid)), rest))?
             }
             _ => return None,
         };
@@ -63,7 +95,10 @@ impl<'a> Tagged<'a> {
     }
 
     /// Consumes the Protobuf message indexes. An empty list means the first message.
-    pub fn take_indexes(&mut self) -> Result<Vec<usize>, DataError> {
+    pub fn take_indexes(&mut self, codec: &PayloadCodec) -> Result<Vec<usize>, DataError> {
+        if matches!(self.id, SchemaId::Glue(_)) {
+            return glue::take_indexes(&mut self.payload, codec);
+        }
         let input = self.header.as_mut().unwrap_or(&mut self.payload);
         let invalid = || DataError::new("message indexes after the schema id", "other bytes");
         let count = read_count(input).filter(|count| *count <= INDEXES_MAX).ok_or_else(invalid)?;

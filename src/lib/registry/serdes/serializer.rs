@@ -2,7 +2,7 @@
 
 use super::payload::{PayloadCodec, redact};
 use super::{
-    Decoding, FileSelector, LocalSchema, Primitive, SerdeError, ensure_registered, prefix,
+    Decoding, FileSelector, LocalSchema, Primitive, SerdeError, ensure_registered, glue, prefix,
     split_message,
 };
 use crate::registry::{RegistryClient, Version};
@@ -20,7 +20,8 @@ enum Encoding {
 }
 
 impl Serializer {
-    /// Uses a registered schema: `SUBJECT[:VERSION]` or `id:N`. `#MESSAGE` selects a Protobuf
+    /// Uses a registered schema: `SUBJECT[:VERSION]` or `id:N`, in Glue `guid:UUID`.
+    /// `#MESSAGE` selects a Protobuf
     /// message other than the first. An id means what it means to consumers of the topic whose
     /// subject is `topic_subject`.
     pub fn registered(
@@ -29,6 +30,9 @@ impl Serializer {
         topic_subject: Option<&str>,
     ) -> Result<Serializer, SerdeError> {
         let (name, message) = split_message(selector);
+        if registry.is_glue() {
+            return Serializer::in_glue(registry, name, message);
+        }
         let (id, text, encrypts) = if let Some(id) = name.strip_prefix("id:") {
             let id = id.parse().map_err(|_| {
                 SerdeError::Schema(format!("invalid schema id '{id}': expected a number"))
@@ -36,11 +40,7 @@ impl Serializer {
             let text = registry.schema_by_id_for(id, topic_subject)?;
             (id, text, registry.id_encrypts(id, topic_subject)?)
         } else {
-            // A subject can contain colons, as in `:.context:orders`.
-            let versioned = name
-                .rsplit_once(':')
-                .and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
-            let (subject, version) = versioned.unwrap_or((name, Version::Latest));
+            let (subject, version) = split_version(name);
             let found = registry.version(subject, version)?;
             (found.id, found.text.relative_to(&found.subject), found.encrypts)
         };
@@ -49,6 +49,24 @@ impl Serializer {
         }
         let schema = registry.parse(&text)?.with_message(message)?;
         Ok(Serializer::with_id(id, PayloadCodec::new(schema)))
+    }
+
+    fn in_glue(
+        registry: &RegistryClient,
+        name: &str,
+        message: Option<&str>,
+    ) -> Result<Serializer, SerdeError> {
+        let (uuid, text) = if let Some(uuid) = name.strip_prefix("guid:") {
+            let uuid = uuid.parse().map_err(SerdeError::Schema)?;
+            (uuid, registry.schema_by_guid(uuid)?)
+        } else {
+            let (name, version) = split_version(name);
+            let found = registry.version(name, version)?;
+            (found.guid.expect("every version in Glue has a UUID"), found.text)
+        };
+        let codec =
+            PayloadCodec::registered(registry, registry.parse(&text)?.with_message(message)?);
+        Ok(Serializer(Encoding::Schema { prefix: glue::write(uuid, &codec), codec }))
     }
 
     /// Uses a schema file, which is registered with its imports unless `subject` has it already.
@@ -159,6 +177,13 @@ impl Serializer {
         }
         encoded
     }
+}
+
+/// Splits `SUBJECT[:VERSION]`. A subject can contain colons, as in `:.context:orders`.
+fn split_version(name: &str) -> (&str, Version) {
+    let versioned =
+        name.rsplit_once(':').and_then(|(subject, version)| Some((subject, version.parse().ok()?)));
+    versioned.unwrap_or((name, Version::Latest))
 }
 
 fn needs_encryption(id: i32) -> SerdeError {

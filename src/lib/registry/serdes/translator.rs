@@ -79,7 +79,7 @@ impl SchemaTranslator {
         header: Option<&[u8]>,
     ) -> Result<Option<Vec<u8>>, TranslateError> {
         let Some(Tagged { id, .. }) = Tagged::read(bytes, header) else { return Ok(None) };
-        // A small big-endian number looks like id 0. Only a header holds a GUID.
+        // A small big-endian number looks like id 0. Only a header holds a GUID. Glue's UUIDs stay.
         if header.is_none() && !matches!(id, SchemaId::Id(1..)) {
             return Ok(None);
         }
@@ -110,6 +110,7 @@ impl SchemaTranslator {
         let (old, rest) = header.unwrap_or(bytes).split_at(match id {
             SchemaId::Id(_) => 5,
             SchemaId::Guid(_) => 17,
+            SchemaId::Glue(_) => return Ok(None),
         });
         Ok((old != prefix).then(|| [prefix, rest].concat()))
     }
@@ -117,14 +118,7 @@ impl SchemaTranslator {
     fn look_up(&self, id: SchemaId) -> Result<Option<SourceSchema>, TranslateError> {
         let source = self.source.as_ref().ok_or(TranslateError::NoSourceRegistry(id))?;
         let subject = self.part.subject(&self.from);
-        let text = match id {
-            SchemaId::Id(id) => source.schema_by_id_for(id, Some(&subject)),
-            SchemaId::Guid(guid) => source.schema_by_guid_for(guid, Some(&subject)),
-        };
-        let text = match text {
-            Err(error) if error.is_not_found() => return Ok(None),
-            text => text?,
-        };
+        let Some(text) = id.fetch(source, &subject)? else { return Ok(None) };
         let in_topic_subject = match source.lookup(&subject, &text, false) {
             // The user may be allowed to read schemas only by id.
             Err(RegistryError::Rejected { status: 403, .. }) => None,
@@ -132,7 +126,7 @@ impl SchemaTranslator {
         };
         let subjects = match id {
             SchemaId::Id(id) if in_topic_subject.is_none() => source.subjects_of(id, &subject)?,
-            SchemaId::Id(_) | SchemaId::Guid(_) => Vec::new(),
+            SchemaId::Id(_) | SchemaId::Guid(_) | SchemaId::Glue(_) => Vec::new(),
         };
         Ok(Some(SourceSchema { text, in_topic_subject, subjects, prefix: None }))
     }
@@ -156,7 +150,7 @@ impl SchemaTranslator {
         };
         schema.prefix = Some(match (id, registered.guid) {
             (SchemaId::Guid(_), Some(guid)) => [&[1][..], &guid.0[..]].concat(),
-            (SchemaId::Guid(_), None) | (SchemaId::Id(_), _) => {
+            (SchemaId::Guid(_), None) | (SchemaId::Id(_) | SchemaId::Glue(_), _) => {
                 super::prefix::write(registered.id, None)
             }
         });

@@ -1,7 +1,8 @@
 //! Finds the schema that a key or a value was written with, in order to write another like it.
 
-use super::SchemaId;
+use super::payload::PayloadCodec;
 use super::prefix::Tagged;
+use super::{SchemaId, glue, has_schema_id};
 use crate::registry::RegistryClient;
 use crate::schema::SchemaType;
 
@@ -22,22 +23,20 @@ impl WriterSchema {
         bytes: &[u8],
         header: Option<&[u8]>,
     ) -> Option<WriterSchema> {
-        let mut tagged = Tagged::read(bytes, header)?;
+        if !has_schema_id(bytes, header) {
+            return None;
+        }
+        let bytes = glue::inflate(bytes, header).ok()?;
+        let mut tagged = Tagged::read(&bytes, header)?;
         let id = tagged.id;
-        let text = match id {
-            SchemaId::Id(id @ 1..) => registry.schema_by_id_for(id, Some(subject)).ok()?,
-            SchemaId::Guid(guid) if header.is_some() => {
-                registry.schema_by_guid_for(guid, Some(subject)).ok()?
-            }
-            // Binary data can start like these.
-            SchemaId::Id(_) | SchemaId::Guid(_) => return None,
-        };
+        let text = id.fetch(registry, subject).ok()??;
         if text.schema_type != SchemaType::Protobuf {
             return Some(WriterSchema { id, message: None });
         }
-        let indexes = tagged.take_indexes().ok()?;
+        let codec = PayloadCodec::new(registry.parse(&text).ok()?);
+        let indexes = tagged.take_indexes(&codec).ok()?;
         let indexes = if indexes.is_empty() { &[0] } else { indexes.as_slice() };
-        let message = registry.parse(&text).ok()?.message_name(indexes)?;
+        let message = codec.schema.message_name(indexes)?;
         Some(WriterSchema { id, message: Some(message) })
     }
 
@@ -48,6 +47,7 @@ impl WriterSchema {
         let schema = match (subject, self.id) {
             (Some(subject), _) => subject.to_owned(),
             (None, SchemaId::Id(id)) => format!("id:{id}"),
+            (None, SchemaId::Glue(uuid)) => format!("guid:{uuid}"),
             (None, SchemaId::Guid(_)) => return String::new(),
         };
         match &self.message {

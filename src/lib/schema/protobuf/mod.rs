@@ -199,6 +199,16 @@ impl Schema {
         Some(found.full_name().to_owned())
     }
 
+    /// Returns the indexes of all Protobuf messages of the file, also of nested ones and of map
+    /// entries, in the order of their full names.
+    pub fn messages_by_name(&self) -> Vec<Vec<usize>> {
+        let Some(ProtobufSchema { file, .. }) = self.downcast() else { return Vec::new() };
+        let own = file.parent_pool().all_messages().filter(|it| it.parent_file() == *file);
+        let mut messages = Vec::from_iter(own);
+        messages.sort_by(|left, right| left.full_name().cmp(right.full_name()));
+        messages.iter().map(indexes_of).collect()
+    }
+
     /// Appends the payload of the Protobuf message at `indexes`. An empty list means the first.
     pub fn encode_message(
         &self,

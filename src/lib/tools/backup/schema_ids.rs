@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::client::{ConsumerRecord, Header};
-use crate::registry::serdes::RecordPart;
+use crate::registry::serdes::{RecordPart, has_glue_header};
 use crate::tools::write::target::{id_header, schema_id};
 
 const SAMPLE_RECORDS: usize = 16;
@@ -18,6 +18,7 @@ pub(super) struct IdSample {
     ids_counts: [usize; 2],
     /// Whether one with an id does not have the size of a number or a UUID.
     has_other_size: [bool; 2],
+    glue_counts: [usize; 2],
 }
 
 impl IdSample {
@@ -32,6 +33,7 @@ impl IdSample {
                 has_header || (has_id && !may_be_binary(bytes, part));
             self.counts[part as usize] += 1;
             self.ids_counts[part as usize] += usize::from(has_id);
+            self.glue_counts[part as usize] += usize::from(has_glue_header(bytes));
         }
         self.records_count += 1;
         if self.records_count < SAMPLE_RECORDS {
@@ -39,6 +41,11 @@ impl IdSample {
         } else {
             ControlFlow::Break(())
         }
+    }
+
+    /// Returns whether most keys or most values name a schema in AWS Glue.
+    pub fn is_from_glue(&self) -> bool {
+        self.glue_counts.iter().zip(self.counts).any(|(glue_count, count)| glue_count * 2 > count)
     }
 
     /// Goes by the majority, because some binary records look as if they had an id.

@@ -40,6 +40,7 @@ mod replay;
 mod run;
 #[cfg(test)]
 mod sample;
+mod schema_hint;
 mod search_progress;
 mod selection;
 mod share;

@@ -10,6 +10,7 @@ use klog::internal::records::jq::JqResult;
 use klog::internal::records::jsonl;
 use klog::internal::records::record::{HeaderView, RecordView};
 use klog::internal::records::terminal::Rendering;
+use klog::internal::registry::serdes::RecordPart;
 use klog::internal::tools::read::OwnedRecord;
 use klog::internal::tools::read::pipeline::{
     Expression, OnError, PipelineError, Problem, ProblemKind, Selected, Worker,
@@ -18,6 +19,7 @@ use klog::internal::tools::read::time_range::TimeFilter;
 use klog::types::TopicPartition;
 
 use super::options::{Layout, Options};
+use super::schema_hint::SAMPLE_RECORDS;
 use crate::error::{Code, Failure};
 
 pub struct Printer<'a> {
@@ -120,6 +122,10 @@ impl<'a> Printer<'a> {
             Layout::Plain { key, end, null }
                 if self.is_direct && !self.decodes_internal(fetched.tp(), record.batch.control) =>
             {
+                if self.printed < SAMPLE_RECORDS {
+                    let names = record.headers.map(|header| header.key);
+                    self.options.schema_hint.check(record.value.unwrap_or_default(), names);
+                }
                 write_plain(
                     buffer,
                     self.options.rendering,
@@ -301,6 +307,11 @@ fn write_record(
             write_plain(buffer, rendering, None, Some(internal.line().as_bytes()), None, end, null);
         }
         (Layout::Plain { key, end, null }, None) => {
+            if view.index < SAMPLE_RECORDS && selected.decoded[RecordPart::Value as usize].is_none()
+            {
+                let names = view.headers.iter().map(|header| header.name);
+                options.schema_hint.check(view.value.unwrap_or_default(), names);
+            }
             write_plain(buffer, rendering, view.key, view.value, key.as_deref(), end, null);
         }
         (Layout::Format(format), _) => {

@@ -37,6 +37,13 @@ impl RegistryArgs {
     pub fn client(&self, ctx: &Context) -> anyhow::Result<RegistryClient> {
         session::registry::require(ctx, self.registry.as_deref())
     }
+
+    /// Like [`RegistryArgs::client`], for a subcommand that does not work with Glue.
+    fn confluent_client(&self, ctx: &Context) -> anyhow::Result<RegistryClient> {
+        let registry = self.client(ctx)?;
+        registry.require_confluent()?;
+        Ok(registry)
+    }
 }
 
 #[derive(clap::Args)]
@@ -146,7 +153,10 @@ struct CompatibilityArgs {
 struct VersionSummary {
     subject: String,
     version: i32,
-    id: i32,
+    /// `None` in Glue.
+    id: Option<i32>,
+    #[serde(skip)]
+    shown_id: String,
     guid: Option<String>,
     #[serde(rename = "type")]
     schema_type: &'static str,
@@ -158,7 +168,8 @@ impl VersionSummary {
         VersionSummary {
             subject: found.subject.clone(),
             version: found.version,
-            id: found.id,
+            id: found.numeric_id(),
+            shown_id: found.shown_id(),
             guid: found.guid.map(|guid| guid.to_string()),
             schema_type: found.text.schema_type.name(),
             deleted: found.deleted,
@@ -169,7 +180,7 @@ impl VersionSummary {
         vec![
             self.subject.clone(),
             self.version.to_string(),
-            self.id.to_string(),
+            self.shown_id.clone(),
             self.schema_type.to_owned(),
             last.to_owned(),
         ]
@@ -276,7 +287,8 @@ struct CompatibilityResult<'a> {
 
 pub fn command() -> Subcommand {
     Subcommand::group("schema", "Manage schemas, or run a schema registry")
-        .details("These subcommands work with any registry that has Confluent's REST API.")
+        .details("These subcommands work with any registry that has Confluent's REST API. 'list' and 'get' \
+             also work with AWS Glue, whose URL is glue://REGION/REGISTRY.")
         .examples(&[(
             "klog schema register orders-value order.avsc",
             "Register a schema for the values of 'orders'",
@@ -426,7 +438,7 @@ fn get(args: GetArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn register(args: RegisterArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let registry = args.registry.client(ctx)?;
+    let registry = args.registry.confluent_client(ctx)?;
     let subject = args.subject.as_str();
     let normalize = args.normalize;
     let schema = load(&args.file, &registry, subject)?
@@ -442,7 +454,7 @@ fn register(args: RegisterArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn check(args: CheckArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let registry = args.registry.client(ctx)?;
+    let registry = args.registry.confluent_client(ctx)?;
     let subject = args.subject.0.as_str();
     let version = args.subject.1;
     let schema = load(&args.file, &registry, subject)?
@@ -469,7 +481,7 @@ fn check(args: CheckArgs, ctx: &Context) -> anyhow::Result<()> {
 
 fn delete(args: DeleteArgs, ctx: &Context) -> anyhow::Result<()> {
     let out = ctx.out;
-    let registry = args.registry.client(ctx)?;
+    let registry = args.registry.confluent_client(ctx)?;
     let subject = args.subject.0.as_str();
     let version = args.subject.1;
     let permanent = args.permanent;
@@ -540,7 +552,7 @@ fn compatibility(args: CompatibilityArgs, ctx: &Context) -> anyhow::Result<()> {
         return Err(Failure::usage("--reset takes no level").into());
     }
 
-    let registry = args.registry.client(ctx)?;
+    let registry = args.registry.confluent_client(ctx)?;
     if reset || level.is_some() {
         registry.set_compatibility(subject, level)?;
     }

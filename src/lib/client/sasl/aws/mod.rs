@@ -1,5 +1,5 @@
 //! IAM authentication to Amazon MSK, as the mechanism `AWS_MSK_IAM` or as an OAUTHBEARER token.
-//! Both carry a presigned request.
+//! Both carry a presigned request. The client of Glue Schema Registry uses the same credentials.
 
 mod credentials;
 mod region;
@@ -13,6 +13,8 @@ use jiff::Timestamp;
 use serde_json::{Map, Value};
 
 pub use self::credentials::AwsCredentials;
+#[cfg(feature = "registry")]
+pub use self::{region::region_in, signature::SigningScope};
 use super::source::AwsConfig;
 use crate::client::{ClientError, CredentialSource};
 use crate::types::{split_host_port, with_brackets};
@@ -82,10 +84,7 @@ impl IamSigner {
     /// if the broker quotes it.
     pub fn explain(&self, reason: &str) -> String {
         let IamSigner { credentials, region, region_source, .. } = self;
-        let reason = match credentials.session_token.as_ref().map(|token| token.reveal()) {
-            Some(token) => reason.replace(token, "…").replace(&signature::encode(token), "…"),
-            None => reason.to_owned(),
-        };
+        let reason = credentials.redact(reason);
         format!(
             "{reason} (credentials from {}, region {region} from {region_source})",
             credentials.source
@@ -93,6 +92,7 @@ impl IamSigner {
     }
 }
 
-fn variable(name: &str) -> Option<String> {
+/// Returns an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }

@@ -42,7 +42,7 @@ pub fn find(host: &str, aws: &AwsConfig) -> Result<(String, &'static str), Clien
 }
 
 /// Returns the region in a DNS label such as `eu-west-1`, `us-gov-east-1` or `msk-eu-west-1-prod`.
-fn region_in(label: &str) -> Option<String> {
+pub fn region_in(label: &str) -> Option<String> {
     let parts: Vec<&str> = label.split('-').collect();
     let direction_at = parts
         .windows(2)

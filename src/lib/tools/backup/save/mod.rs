@@ -83,6 +83,7 @@ pub struct Backup<'a> {
     expiry_due_ms: i64,
     /// The offset at which an open transaction has held back each partition, and since when.
     held_since: BTreeMap<TopicPartition, (Offset, Instant)>,
+    has_reported_glue: bool,
     reporter: &'a dyn Reporter,
 }
 
@@ -137,6 +138,7 @@ impl<'a> Backup<'a> {
             missing: BTreeMap::new(),
             expiry_due_ms: 0,
             held_since: BTreeMap::new(),
+            has_reported_glue: false,
             reporter,
         })
     }
@@ -314,6 +316,12 @@ impl Saver<'_, '_> {
     fn update_schemas(&mut self) {
         let Backup { from, params, reporter, .. } = &*self.backup;
         if !params.saves_schemas {
+            return;
+        }
+        if params.registry.is_some_and(RegistryClient::is_glue) {
+            // Records with Confluent's ids would still lack their schemas.
+            self.schemas = SchemaOutcome::NoneFound;
+            self.report_glue();
             return;
         }
         match schemas::fetch(*from, params.registry, *reporter) {

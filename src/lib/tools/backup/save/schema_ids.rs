@@ -44,8 +44,22 @@ impl Saver<'_, '_> {
             }
             let topic = self.state.topics.get_mut(&self.keys[&tp.topic]).expect("it is selected");
             topic.lacks_schemas |= sample.has_ids();
+            if sample.is_from_glue() {
+                self.report_glue();
+            }
         }
         Ok(())
+    }
+
+    /// Says once that the backup does not have the schemas of Glue.
+    pub(super) fn report_glue(&mut self) {
+        if self.backup.params.saves_schemas && !self.backup.has_reported_glue {
+            self.backup.has_reported_glue = true;
+            self.backup.reporter.info(
+                "the schemas stay in AWS Glue: records are saved with their schema version ids, so \
+                 keep those versions",
+            );
+        }
     }
 
     /// Adds an error in every run until one has saved the schemas.

@@ -1,10 +1,10 @@
 //! Reads a topic's last records, which show whether its consumers expect schema ids.
 
 use super::key_sample::{stored_ranges, tails};
-use super::schema_ids::{id_header, schema_id};
+use super::schema_ids::id_header;
 use super::topic::unless_refused;
 use crate::client::{Client, ClientError, Consumer, Header, Isolation};
-use crate::registry::serdes::RecordPart;
+use crate::registry::serdes::{RecordPart, has_glue_header, has_schema_id};
 use crate::tools::ToolError;
 use crate::tools::read::blocking::for_each_before;
 use crate::tools::read::source::{Ranges, Source};
@@ -45,6 +45,11 @@ impl RecentParts {
         self.ids_count * 2 > self.count
     }
 
+    /// Returns whether the last schema id is one of AWS Glue.
+    pub fn are_from_glue(&self) -> bool {
+        matches!(&self.with_id, Some((bytes, None)) if has_glue_header(bytes))
+    }
+
     async fn add(
         &mut self,
         client: &Client,
@@ -68,7 +73,7 @@ impl RecentParts {
                 let headers: Vec<Header<'_>> = record.headers.collect();
                 let header = id_header(&headers, part);
                 self.count += 1;
-                if header.is_some() || schema_id(Some(bytes), None).is_some() {
+                if has_schema_id(bytes, header) {
                     self.ids_count += 1;
                     self.with_id = Some((bytes.to_vec(), header.map(<[u8]>::to_vec)));
                 }

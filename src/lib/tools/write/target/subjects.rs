@@ -12,7 +12,7 @@ use super::recent::RecentParts;
 use super::schema_ids::id_header;
 use super::topic::Topic;
 use crate::client::{Header, NewRecord};
-use crate::registry::serdes::{RecordPart, Serializer, WriterSchema};
+use crate::registry::serdes::{RecordPart, Serializer, WriterSchema, has_glue_header};
 use crate::registry::{RegistryClient, RegistryError, SubjectVersion, Version};
 use crate::schema::{Scalars, SchemaType};
 use crate::tools::{Endpoint, ToolError, ToolErrorKind};
@@ -67,7 +67,7 @@ impl SubjectEncoder {
         let mut value = Lookup::Plain;
         if encodes_values {
             let registry = subjects.registry.clone();
-            let subject = RecordPart::Value.subject(topic.as_str());
+            let subject = RecordPart::Value.subject_in(&registry, topic.as_str());
             let thread = std::thread::Builder::new().spawn(move || latest(&registry, &subject));
             value = thread.map_or(Lookup::NotStarted, Lookup::Started);
         }
@@ -94,7 +94,7 @@ impl SubjectEncoder {
             let Some(serializer) = self.serializer(topic, part)? else { continue };
             buffer.clear();
             if let Err(error) = serializer.encode(plain, scalars, buffer) {
-                let subject = part.subject(topic.name.as_str());
+                let subject = part.subject_in(&self.subjects.registry, topic.name.as_str());
                 let message = format!("the {part} does not match subject '{subject}': {error}");
                 return Err(ToolError::new(ToolErrorKind::RecordRejected, message).hint(raw(part)));
             }
@@ -174,7 +174,7 @@ fn resolve(
     topic: &Topic<'_>,
     part: RecordPart,
 ) -> Result<Option<Serializer>, ToolError> {
-    let subject = part.subject(topic.name.as_str());
+    let subject = part.subject_in(registry, topic.name.as_str());
     let unusable = |error: &dyn std::fmt::Display| {
         let message = format!("cannot encode {part}s with subject '{subject}': {error}");
         ToolError::new(ToolErrorKind::Undecodable, message).hint(raw(part))
@@ -189,7 +189,10 @@ fn resolve(
     }
     let recent =
         topic.endpoint.wait(RecentParts::read(topic.endpoint.client, &topic.name, part))?;
-    if recent.as_ref().is_some_and(|recent| recent.count > 0 && !recent.have_ids()) {
+    // The consumers of one kind of registry cannot read the ids of the other.
+    let uses_registry =
+        |recent: &RecentParts| recent.have_ids() && recent.are_from_glue() == registry.is_glue();
+    if recent.as_ref().is_some_and(|recent| recent.count > 0 && !uses_registry(recent)) {
         return Ok(None);
     }
     let (version, recent) = match (version, recent) {
@@ -248,7 +251,7 @@ pub(super) fn check_plain(
         // Other binary data may start with 0 too, but no registry has millions of ids.
         let is_binary =
             matches!(&recent.with_id, Some((bytes, None)) if !bytes.starts_with(&[0, 0]));
-        if !recent.have_ids() || is_binary {
+        if !recent.have_ids() || (is_binary && !recent.are_from_glue()) {
             continue;
         }
         // The copy of a topic that has both kinds of records has both too.
@@ -257,8 +260,9 @@ pub(super) fn check_plain(
         {
             continue;
         }
+        let ids = if recent.are_from_glue() { "schema ids of AWS Glue" } else { "schema ids" };
         let message = format!(
-            "the {part}s of topic '{}' have schema ids, so its consumers would fail on plain JSON",
+            "the {part}s of topic '{}' have {ids}, so its consumers would fail on plain JSON",
             topic.name
         );
         return Err(
@@ -275,7 +279,9 @@ fn latest(registry: &RegistryClient, subject: &str) -> Result<SubjectVersion, Re
 /// Returns whether a part has a schema id or a GUID. JSON never starts with their magic bytes.
 #[inline]
 fn names_schema(bytes: &[u8], headers: &[Header<'_>], part: RecordPart) -> bool {
-    matches!(bytes, [0 | 1, _, _, _, _, ..]) || id_header(headers, part).is_some()
+    matches!(bytes, [0 | 1, _, _, _, _, ..])
+        || has_glue_header(bytes)
+        || id_header(headers, part).is_some()
 }
 
 fn raw(part: RecordPart) -> String {

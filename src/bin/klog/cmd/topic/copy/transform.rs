@@ -70,9 +70,18 @@ impl Registries {
         };
         let source = registry::find(ctx, args.filter.pipeline.registry.as_deref())?;
         let target = registry::find(target_ctx, args.to_registry.as_deref())?;
-        let has_none = source.is_none() && target.is_none();
-        let schema_ids = if has_none { SchemaIds::Compare } else { SchemaIds::Ignore };
-        Ok(Registries { source, target, schema_ids })
+        if let Some(glue) = source.as_ref().filter(|source| source.is_glue())
+            && target.as_ref().map(RegistryClient::url) != Some(glue.url())
+        {
+            let url = glue.url();
+            ctx.out
+                .info(format!("the schemas stay in {url}, which consumers of the copy need too"));
+        }
+        // Only Confluent's ids are translated.
+        if source.iter().chain(&target).all(RegistryClient::is_glue) {
+            return Ok(Registries { source: None, target: None, schema_ids: SchemaIds::Compare });
+        }
+        Ok(Registries { source, target, schema_ids: SchemaIds::Ignore })
     }
 
     pub fn are_different(&self) -> bool {
