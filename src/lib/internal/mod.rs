@@ -688,10 +688,10 @@ pub mod records {
 #[cfg(feature = "registry")]
 pub mod registry {
     pub use crate::registry::{
-        Authorization, COMPATIBILITY_LEVELS, ISSUER_PROPERTY, Reference, RegistryClient,
-        RegistryConfig, RegistryError, RegistryProperty, RegistryServer, RegistryServerConfig,
-        RegistryStartError, SchemaText, ServerTls, SubjectVersion, URL_PROPERTY,
-        USER_INFO_PROPERTY, Version, compatibility_level, relative_to,
+        Authorization, COMPATIBILITY_LEVELS, GlueErrorKind, ISSUER_PROPERTY, Reference,
+        RegistryClient, RegistryConfig, RegistryError, RegistryProperty, RegistryServer,
+        RegistryServerConfig, RegistryStartError, SchemaText, ServerTls, SubjectVersion,
+        URL_PROPERTY, USER_INFO_PROPERTY, Version, compatibility_level, relative_to,
     };
 
     pub mod selectors {
@@ -704,6 +704,7 @@ pub mod registry {
         pub use crate::registry::serdes::{
             Decoding, Deserializer, FileSelector, Primitive, RecordPart, SchemaFile,
             SchemaTranslator, SerdeError, Serializer, TranslateError, ensure_registered,
+            has_glue_header,
         };
     }
 }

@@ -7,6 +7,7 @@ mod client;
 mod config;
 pub mod declared;
 mod error;
+mod glue;
 mod level;
 mod model;
 pub mod plan;
@@ -20,7 +21,7 @@ pub use client::RegistryClient;
 pub use config::{
     ISSUER_PROPERTY, RegistryConfig, RegistryProperty, URL_PROPERTY, USER_INFO_PROPERTY,
 };
-pub use error::RegistryError;
+pub use error::{GlueErrorKind, RegistryError};
 pub use model::{
     COMPATIBILITY_LEVELS, Guid, Reference, SchemaText, SubjectVersion, Version,
     compatibility_level, relative_to,

@@ -1,7 +1,7 @@
 //! Maps schema registry errors to failure codes and hints.
 
 use klog::client::{CertificateProblem, ConnectFailure};
-use klog::internal::registry::RegistryError;
+use klog::internal::registry::{GlueErrorKind, RegistryError};
 
 use super::connection::{INSPECT_TLS, PROXY_DOWN};
 use super::{Code, Failure};
@@ -43,6 +43,26 @@ pub fn failure(error: &RegistryError, message: String) -> Failure {
                 }
             })
         }
+        RegistryError::Glue { kind, .. } => match kind {
+            GlueErrorKind::UnknownSchema => {
+                failed(Code::UnknownSubject).hint("see 'klog schema list'")
+            }
+            GlueErrorKind::UnknownVersion => {
+                failed(Code::UnknownVersion).hint("see 'klog schema list SUBJECT'")
+            }
+            GlueErrorKind::UnknownId => failed(Code::UnknownSchema),
+            GlueErrorKind::Unauthenticated => failed(Code::RegistryUnauthorized)
+                .hint("check the credentials with 'aws sts get-caller-identity'"),
+            GlueErrorKind::Denied => failed(Code::RegistryForbidden).hint(
+                "the IAM policy must allow glue:GetSchemaVersion, and for lists glue:ListSchemas \
+                 and glue:ListSchemaVersions",
+            ),
+            GlueErrorKind::Unavailable => failed(Code::RegistryError).hint("try again later"),
+            GlueErrorKind::Unsupported => {
+                failed(Code::RegistryError).hint("manage its schemas with 'aws glue'")
+            }
+            GlueErrorKind::Other => failed(Code::RegistryError),
+        },
         RegistryError::ReadOnly { .. } => failed(Code::ReadOnly).hint(super::READ_ONLY_HINT),
         RegistryError::Rejected { status: 401, .. } => failed(Code::RegistryUnauthorized).hint(
             "set KLOG_SCHEMA_REGISTRY_USER_INFO=USER:PASSWORD, or the property \

@@ -1,8 +1,9 @@
-//! Converts record keys and values to and from JSON, in the format of Confluent's serializers.
-//! Registry look-ups block.
+//! Converts record keys and values to and from JSON, in the formats of Confluent's serializers
+//! and of AWS Glue's. Registry look-ups block.
 
 mod deserializer;
 mod file;
+mod glue;
 #[cfg(feature = "console")]
 mod id_translator;
 mod imports;
@@ -18,8 +19,11 @@ use std::fmt;
 
 use super::RegistryError;
 use crate::schema::{DataError, SchemaError};
+#[cfg(feature = "console")]
+pub use deserializer::NEEDS_GLUE;
 pub use deserializer::{Decoded, Decoding, Deserializer, has_schema_id};
 pub use file::{FileSelector, LocalSchema, SchemaFile, ensure_registered};
+pub use glue::has_glue_header;
 #[cfg(feature = "console")]
 pub use id_translator::IdTranslator;
 pub use prefix::SchemaId;
