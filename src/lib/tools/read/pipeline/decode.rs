@@ -11,7 +11,8 @@ use crate::records::jsonl::Embed;
 use crate::records::record::{HeaderView, RecordView};
 use crate::registry::RegistryClient;
 use crate::registry::serdes::{
-    Decoded, Decoding, Deserializer, RecordPart, SerdeError, has_schema_id,
+    Decoded, Decoding, Deserializer, NEEDS_GLUE, RecordPart, SerdeError, has_glue_header,
+    has_schema_id,
 };
 use crate::schema::{
     AnomalyKind, Declaration, DecodeOptions, Fields, Scalars, Schema, SchemaType, may_have_marks,
@@ -468,7 +469,11 @@ impl PartDecoder {
         let part = self.part;
         let is_whole = matches!(fields, Fields::All);
         if matches!(self.state, State::Pending) || (self.is_partial && is_whole) {
-            let options = DecodeOptions { fields, marks_invalid_utf8: policy.marks_invalid_utf8 };
+            let options = DecodeOptions {
+                fields,
+                marks_invalid_utf8: policy.marks_invalid_utf8,
+                is_avro_json: false,
+            };
             self.state = self.decode(record, options, policy, problems);
             self.is_partial = !is_whole
                 && matches!(self.state, State::Decoded(decoded)
@@ -479,11 +484,12 @@ impl PartDecoder {
             State::Stored | State::Decoded(_)
                 if need == Need::Parsed && !policy.has_registry && self.lacks_schema(record) =>
             {
-                let message = format!(
-                    "cannot decode the {part}{}: it has a schema id, but no schema registry is \
-                     configured",
-                    at(record)
-                );
+                let reason = if self.inner_bytes(record).is_some_and(has_glue_header) {
+                    NEEDS_GLUE
+                } else {
+                    "it has a schema id, but no schema registry is configured"
+                };
+                let message = format!("cannot decode the {part}{}: {reason}", at(record));
                 PipelineError { kind: PipelineErrorKind::UnknownSchema, message }
             }
             State::Pending | State::Stored | State::Decoded(_) => return Ok(()),
