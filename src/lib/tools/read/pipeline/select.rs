@@ -173,13 +173,14 @@ impl KeyFilter {
         problems: &mut Vec<Problem>,
     ) -> Result<bool, PipelineError> {
         let wanted = Some(self.key.as_slice());
-        let stored_number = match (self.number, record.key) {
+        let stored_key = decoder.key.inner_bytes(record);
+        let stored_number = match (self.number, stored_key) {
             (Some(_), Some(key)) if decoder.key.is_automatic() => binary_integer(key),
             _ => None,
         };
         if self.partitioner.is_none() {
             if let (Some(number), Some(stored), Some(key)) =
-                (self.number, stored_number, record.key)
+                (self.number, stored_number, stored_key)
                 && (stored == number || !self.may_follow_schema_id(number, key))
             {
                 return Ok(stored == number);
@@ -187,7 +188,7 @@ impl KeyFilter {
             decoder.require(record, KEY_NEEDS, problems)?;
             let mut headers = Vec::new();
             let (view, _) = decoder.view(record, KEY_NEEDS, Nesting::Never, &mut headers);
-            return Ok(view.key == wanted);
+            return Ok(view.key == wanted || decoder.key.inner_text() == wanted);
         }
         if self.partition.is_some_and(|partition| partition != record.partition) {
             return Ok(false);
