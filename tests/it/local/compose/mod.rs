@@ -2,6 +2,7 @@
 //! variables `P0` to `P5`.
 
 mod env_files;
+mod rest;
 mod settings;
 
 use std::fs;
