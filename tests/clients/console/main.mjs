@@ -15,6 +15,7 @@ import { outageChecks } from "./outage.mjs";
 import { proxyChecks } from "./proxy.mjs";
 import { recordChecks } from "./records.mjs";
 import { redriveChecks } from "./redrive.mjs";
+import { restChecks } from "./rest.mjs";
 import { safetyChecks } from "./safety.mjs";
 import { schemaChecks } from "./schemas.mjs";
 import { tailChecks } from "./tail.mjs";
@@ -35,6 +36,7 @@ await adminChecks(server);
 await redriveChecks(server);
 await safetyChecks(server);
 await proxyChecks(server);
+await restChecks(server);
 if (isLocal) {
   await schemaChecks(server);
   const broker = await startAuthorizingBroker();
