@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use klog::internal::protocol::api::ApiKey;
 use klog::internal::protocol::codec::{Reader, Writer};
+use klog::internal::protocol::error::ErrorCode;
 use klog::internal::protocol::header::RequestHeader;
 
 use crate::support::golden::{frame_lines, unhex};
@@ -18,7 +19,8 @@ fn check(line: &str) -> Result<bool, String> {
     let mut again = Writer::default();
     header.write(&mut again);
     assert_eq!(again.bytes, request[..request.len() - body.len()]);
-    if api == ApiKey::ApiVersions && api.checked_version(header.version).is_err() {
+    let unsupported = hex(&ErrorCode::UnsupportedVersion.code().to_be_bytes());
+    if api == ApiKey::ApiVersions && words[3].get(8..12) == Some(unsupported.as_str()) {
         // KIP-511: an unsupported version gets a v0 response.
         let body = Bytes::from(unhex(words[3])).slice(4..);
         let encoded =
