@@ -6,6 +6,7 @@ mod error;
 mod guard;
 mod history;
 mod login;
+mod outage;
 mod pages;
 mod public_url;
 mod render;
@@ -148,6 +149,7 @@ struct Console {
     history: History,
     /// The brokers at the last probe. The metadata forgets one as soon as it is fenced.
     known_brokers: Mutex<BTreeMap<BrokerId, BrokerHealth>>,
+    outage: outage::Outage,
     scans: Arc<Semaphore>,
 }
 
@@ -159,6 +161,7 @@ impl Console {
             client: OnceLock::new(),
             history: History::default(),
             known_brokers: Mutex::default(),
+            outage: outage::Outage::default(),
             scans: Arc::new(Semaphore::new(scan::SCANS_MAX)),
         }
     }
@@ -175,7 +178,7 @@ impl Console {
 
     /// Returns whether pages show the buttons that control nodes.
     fn controls_nodes(&self) -> bool {
-        self.config.local.is_some() && !self.config.read_only && self.may_alter_cluster()
+        self.config.local.is_some() && !self.config.client.read_only && self.may_alter_cluster()
     }
 
     /// Returns the shared client, for short requests.
