@@ -102,7 +102,7 @@ pub mod cluster {
     pub use crate::cluster::{
         ClusterError, ClusterState, DescribedNode, Home, State, Topic, kill_all, running,
     };
-    pub use crate::protocol::api::k30008_trace::TracedRequest;
+    pub use crate::protocol::api::k30008_trace::{TracedPartition, TracedRequest};
 
     #[cfg(feature = "console")]
     pub mod containers {
