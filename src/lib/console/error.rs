@@ -1,6 +1,6 @@
 //! Errors and warnings as a page shows them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use axum::http::StatusCode;
@@ -205,17 +205,32 @@ impl From<RegistryError> for PageError {
 
 /// Collects the problems that leave a page incomplete.
 #[derive(Default)]
-pub struct Warnings(Mutex<Vec<String>>);
+pub struct Warnings {
+    of_page: Mutex<Vec<String>>,
+    of_groups: Mutex<BTreeMap<String, Vec<String>>>,
+}
 
 impl Warnings {
+    /// Removes all warnings that are left, for the banners of the page.
     pub fn take(&self) -> Vec<String> {
-        std::mem::take(&mut lock(&self.0))
+        let mut all = std::mem::take(&mut *lock(&self.of_page));
+        all.extend(std::mem::take(&mut *lock(&self.of_groups)).into_values().flatten());
+        all
+    }
+
+    /// Removes the warnings about one group, for its row.
+    pub fn take_about_group(&self, group: &str) -> Vec<String> {
+        lock(&self.of_groups).remove(group).unwrap_or_default()
     }
 }
 
 impl Reporter for Warnings {
     fn warn(&self, message: &str) {
-        lock(&self.0).push(message.to_owned());
+        lock(&self.of_page).push(message.to_owned());
+    }
+
+    fn warn_about_group(&self, group: &str, message: &str) {
+        lock(&self.of_groups).entry(group.to_owned()).or_default().push(message.to_owned());
     }
 
     fn info(&self, message: &str) {

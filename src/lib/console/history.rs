@@ -35,11 +35,12 @@ pub struct Samples {
     pub lag: BTreeMap<String, Series>,
     pub partitions: BTreeMap<TopicPartition, PartitionCounters>,
     pub broker_sizes: BTreeMap<BrokerId, i64>,
-    /// The last log end offset that a page saw, to show where an unreachable replica stopped.
+    /// The last log end offset that a page saw, which is all that is known of an unreachable replica.
     pub log_ends: BTreeMap<(TopicName, Option<TopicId>), ReplicaOffsets>,
 }
 
-pub type ReplicaOffsets = BTreeMap<(PartitionIndex, BrokerId), i64>;
+/// The log end offset of each replica, and when it was read.
+pub type ReplicaOffsets = BTreeMap<(PartitionIndex, BrokerId), (i64, Instant)>;
 
 #[derive(Clone, Copy, Default)]
 pub struct PartitionCounters {

@@ -26,7 +26,7 @@ macro_rules! templates {
 }
 
 const TEMPLATES: &[(&str, &str)] = templates!(
-    document layout ui error rejection cluster topics topic_create topic_layout topic_partitions
+    document layout outage ui error rejection cluster topics topic_create topic_layout topic_partitions
     topic_consumers topic_manage records record_search record_rows record produce redrive groups
     group_table group group_reset schemas subject schema_register broker_layout configs config users
     user acls acl_add
@@ -72,6 +72,7 @@ pub fn html(request: &PageRequest, template: &str, mut context: Value) -> Result
     context["params"] = request.params_json();
     context["root"] =
         json!(root_of(&request.path, config.public_url.as_ref().map(|url| url.prefix.as_str())));
+    context["outage"] = json!(super::outage::known(&request.console));
     context["console"] = json!({
         "list_query": request.query(LIST_PARAMS),
         "template": template,
@@ -81,7 +82,7 @@ pub fn html(request: &PageRequest, template: &str, mut context: Value) -> Result
         "brokers": config.client.bootstrap_servers,
         "user": request.console.user(),
         "controls_nodes": request.console.controls_nodes(),
-        "writable": !config.read_only,
+        "writable": !config.client.read_only,
         "refresh_ms": request.console.history.period().as_millis() as u64,
         "version": env!("CARGO_PKG_VERSION"),
     });
@@ -131,10 +132,26 @@ pub fn message(message: String) -> Result<Response> {
     Ok(json(&json!({ "message": message })))
 }
 
+/// Returns the response that asks before a change, unless the user has agreed to exactly this
+/// question. If its text has changed while the dialog was open, the user is asked again.
+pub fn unless_confirmed(request: &PageRequest, question: &str) -> Option<Response> {
+    let state = digest(question);
+    match request.text("confirmed") {
+        "" => Some(confirm(question, &state)),
+        given if given == state => None,
+        _ => Some(confirm(&format!("This has changed since you agreed.\n\n{question}"), &state)),
+    }
+}
+
 /// Asks before a change. If the user agrees, the form is sent again with `state`, which must not be
-/// empty, as `confirmed`.
-pub fn confirm(question: String, state: &str) -> Result<Response> {
-    Ok(json(&json!({ "confirm": question, "state": state })))
+/// empty, as `confirmed`. The handler must then change no more than `state` describes.
+pub fn confirm(question: &str, state: &str) -> Response {
+    json(&json!({ "confirm": question, "state": state }))
+}
+
+/// Hashes text that a page shows, to detect a change when its form returns.
+pub fn digest(text: &str) -> String {
+    hex::encode(<sha2::Sha256 as sha2::Digest>::digest(text))
 }
 
 /// The response to a form that was sent with `preview`, which changes nothing.

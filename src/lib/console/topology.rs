@@ -70,31 +70,43 @@ pub struct Health {
     may_be_outdated: bool,
 }
 
-/// Fetches the metadata, and probes the controller and the brokers.
+/// Fetches the metadata, probes the controller and the brokers, and updates the outage notice.
 ///
 /// Reads the state file of the local cluster, if any. May move the shared client to another broker.
 pub fn fetch<'a>(console: &'a Console, topics: Topics<'a>) -> BoxFuture<'a, Result<Topology>> {
     Box::pin(async move {
-        if local_state(console).is_some_and(|state| state.live_ids().is_empty()) {
-            return Err(PageError::unavailable(
-                "The cluster is down",
-                "No node is running. Use the Start buttons in the cluster overview.",
-            ));
-        }
-        let client = console.client().await?;
-        let quorum = health::fetch_quorum(client, QUORUM_TIMEOUT).await;
-        let mut cluster = client.admin().live_metadata(topics).await?;
-        let controller = Controller::of(quorum, &cluster);
-        let brokers = Brokers::fetch(client, &cluster, PROBE_TIMEOUT).await;
-
-        let up = brokers.ids(BrokerState::Up);
-        if !up.is_empty() {
-            lock(&console.known_brokers).clone_from(&brokers.all);
-        }
-        cluster.brokers.retain(|id, _| up.contains(id));
-        remove_from_partitions(&mut cluster, &brokers.ids(BrokerState::Unreachable));
-        Ok(Topology { cluster, controller, brokers })
+        let probed = probe(console, topics).await;
+        console.outage.record(&probed);
+        probed
     })
+}
+
+async fn probe(console: &Console, topics: Topics<'_>) -> Result<Topology> {
+    check_running(console)?;
+    let client = console.client().await?;
+    let quorum = health::fetch_quorum(client, QUORUM_TIMEOUT).await;
+    let mut cluster = client.admin().live_metadata(topics).await?;
+    let controller = Controller::of(quorum, &cluster);
+    let brokers = Brokers::fetch(client, &cluster, PROBE_TIMEOUT).await;
+
+    let up = brokers.ids(BrokerState::Up);
+    if !up.is_empty() {
+        lock(&console.known_brokers).clone_from(&brokers.all);
+    }
+    cluster.brokers.retain(|id, _| up.contains(id));
+    remove_from_partitions(&mut cluster, &brokers.ids(BrokerState::Unreachable));
+    Ok(Topology { cluster, controller, brokers })
+}
+
+/// Fails if the cluster is local and none of its nodes is running.
+pub fn check_running(console: &Console) -> Result<()> {
+    if local_state(console).is_some_and(|state| state.live_ids().is_empty()) {
+        return Err(PageError::unavailable(
+            "The cluster is down",
+            "No node is running. Use the Start buttons in the cluster overview.",
+        ));
+    }
+    Ok(())
 }
 
 /// Describes a cluster of which no broker responds, with the brokers that it last had.

@@ -44,6 +44,8 @@ struct ConsoleArgs {
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
     /// Reject all changes
+    ///
+    /// A read-only profile implies this.
     #[arg(long)]
     read_only: bool,
     /// Let each person sign in as their Kafka user
@@ -123,7 +125,8 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     let session =
         session::config_with(ctx, CommandProperties { defaults: CLIENT_DEFAULTS, required: &[] })?;
     let local = session.local_cluster();
-    let SessionConfig { client, .. } = session;
+    let SessionConfig { mut client, .. } = session;
+    client.read_only |= args.read_only;
     client.security.check_files()?;
     let registry = session::registry::find(ctx, args.registry.as_deref())?;
     let tls = super::https::load(args.tls_cert.as_deref(), args.tls_key.as_deref(), "")?;
@@ -144,7 +147,7 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     let named_registry = if names_registry { registry.as_ref() } else { None };
     let config = ConsoleConfig {
         local,
-        read_only: args.read_only,
+        read_only: client.read_only,
         tls,
         public_url: args.public_url.clone(),
         token,

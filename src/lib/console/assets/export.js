@@ -1,8 +1,8 @@
-// Runs an export in the background and saves it only if it is complete. A plain download could not say why it failed.
+// Runs an export in the background and saves it only if it succeeds. A plain download could not say why it failed, or what it lacks.
 
 import { find, messageOf, request, setText } from "./dom.js";
 
-/** The response ends with an error message, which is empty after a success, and then with its length in this many digits. */
+/** The response ends with its outcome as JSON, and then with the length of that in this many digits. */
 const LENGTH_DIGITS = 8;
 /** The browser must have started to save the file before its URL is revoked. */
 const REVOKE_MS = 60_000;
@@ -17,9 +17,9 @@ async function fetchFile(url, signal) {
   const digits = await body.slice(-LENGTH_DIGITS).text();
   if (!/^\d+$/.test(digits)) throw new Error("the response was cut off");
   const fileSize = body.size - LENGTH_DIGITS - Number(digits);
-  const message = await body.slice(fileSize, -LENGTH_DIGITS).text();
-  if (message) throw new Error(message);
-  return body.slice(0, fileSize, body.type);
+  const { error, missing } = JSON.parse(await body.slice(fileSize, -LENGTH_DIGITS).text());
+  if (error) throw new Error(error);
+  return { file: body.slice(0, fileSize, body.type), missing };
 }
 
 /** @param {HTMLAnchorElement} link */
@@ -28,9 +28,12 @@ async function run(link) {
   running = new AbortController();
   const { signal } = running;
   setText("#export-error", "");
+  setText("#export-warning", "");
   find("#exporting").hidden = false;
   try {
-    const href = URL.createObjectURL(await fetchFile(link.href, signal));
+    const { file, missing } = await fetchFile(link.href, signal);
+    setText("#export-warning", missing ?? "");
+    const href = URL.createObjectURL(file);
     Object.assign(document.createElement("a"), { href, download: link.dataset.file }).click();
     setTimeout(() => URL.revokeObjectURL(href), REVOKE_MS);
   } catch (error) {

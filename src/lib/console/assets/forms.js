@@ -42,7 +42,7 @@ async function submit(form, button) {
   try {
     const fields = fieldsOf(form);
     let reply = await post(url, fields);
-    if (reply.confirm && confirm(reply.confirm)) reply = await post(url, [...fields, ["confirmed", reply.state ?? ""]]);
+    while (reply.confirm && confirm(reply.confirm)) reply = await post(url, [...fields, ["confirmed", reply.state ?? ""]]);
     if (reply.location) {
       // The button stays busy until the next page loads, which prevents a duplicate.
       addEventListener("pagehide", () => (button.ariaBusy = null));

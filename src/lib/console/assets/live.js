@@ -1,13 +1,14 @@
 // Polls the page's own URL and patches its [data-live] region in place, so that focus, selection and scrolling survive.
+// Also polls the layout's notice about an outage, on every page.
 
-import { find, messageOf, parse, request, setText } from "./dom.js";
+import { find, messageOf, parse, request, setText, urlOf } from "./dom.js";
 
 /** How long a button ignores clicks after it has got another action, because they were meant for the old one. */
 const SETTLE_MS = 1000;
 /** A page is marked as old once its update has taken this long. */
 const OVERDUE_MS = 5000;
-/** The attributes that scripts own. */
-const OWN_ATTRIBUTES = ["aria-busy", "aria-disabled"];
+/** The attributes that scripts or the user own. */
+const OWN_ATTRIBUTES = ["aria-busy", "aria-disabled", "open"];
 
 let updatedAt = new Date();
 let timer = 0;
@@ -95,4 +96,13 @@ export async function refresh() {
   schedule();
 }
 
+async function watchOutage() {
+  // A request that fails says nothing about the brokers.
+  const html = document.hidden ? "" : await request(urlOf("/outage")).then((response) => response.text()).catch(() => "");
+  const next = parse(html).querySelector("#outdated");
+  if (next) patch(find("#outdated"), next);
+  setTimeout(watchOutage, intervalMs);
+}
+
 schedule();
+watchOutage();

@@ -3,7 +3,7 @@
 import { find, messageOf, paragraph, parse, request, setText, urlOf } from "./dom.js";
 
 /**
- * One line of the stream. If `error` is set, only `retry` is too. The last line of a search has only `later_matches` and `is_counted`.
+ * One line of the stream. If `error` is set, only `retry` is too. The last line of a search has only the three fields of its total.
  * @typedef {object} ScanEvent
  * @property {string} rows HTML of the next rows, and of the gaps that follow them
  * @property {number} scanned offsets read so far
@@ -15,6 +15,7 @@ import { find, messageOf, paragraph, parse, request, setText, urlOf } from "./do
  * @property {boolean} full whether the page ended because it has enough rows
  * @property {number} [later_matches] matches that were counted after this page
  * @property {boolean} [is_counted] whether the count reached the end of the range
+ * @property {boolean} [is_exact] whether it also examined every record
  * @property {string} [error]
  * @property {boolean} [retry] whether the error is temporary
  */
@@ -35,8 +36,8 @@ const params = new URLSearchParams(location.search);
 const isTail = Boolean(params.get("tail"));
 const isOldestFirst = params.get("order") === "oldest" && !isTail;
 let scan = new AbortController();
-/** Whether the form has changed since it was submitted. */
-let isEdited = false;
+/** @type {Record<string, string> | null} The offsets of the first page, which the next page keeps. */
+let listWindow = null;
 /** @type {Record<string, string> | null} Where the live tail continues, once it has shown its first page. */
 let position = null;
 /** @type {Element[]} The rows after that position, or all rows if there is none. */
@@ -95,7 +96,7 @@ function showProgress({ scanned, total, next, done, full }) {
   const link = find("#next");
   const [order, label] = isOldestFirst ? ["oldest first", "Newer"] : ["newest first", "Older"];
   link.textContent = full ? label : "Continue the search";
-  if (next && !isTail) link.setAttribute("href", `?${new URLSearchParams({ ...Object.fromEntries(params), ...next, found: String(foundSoFar()) })}`);
+  if (next && !isTail) link.setAttribute("href", `?${new URLSearchParams({ ...Object.fromEntries(params), ...listWindow, ...next, found: String(foundSoFar()) })}`);
   else link.removeAttribute("href");
   find("#progress").setAttribute("value", String(scanned / (total || 1)));
   const progress = params.get("q") ? `searched ${scanned.toLocaleString("en")} of ${total.toLocaleString("en")} offsets` : order;
@@ -104,12 +105,11 @@ function showProgress({ scanned, total, next, done, full }) {
 }
 
 /** @param {ScanEvent} event */
-function showTotal({ later_matches = 0, is_counted }) {
+function showTotal({ later_matches = 0, is_counted, is_exact }) {
   const total = `${countOf(foundSoFar() + later_matches, "match", "matches")} in total`;
   const status = find("#scan-status").textContent ?? "";
-  // A warning means that some records were not searched.
-  const isExact = is_counted && !find("#scan-warnings").textContent;
-  setState("done", `${is_counted ? status.split(" · ")[0] : status} · ${isExact ? total : `at least ${total}`}`);
+  pinExports({ listed: String(foundSoFar() + later_matches) });
+  setState("done", `${is_counted ? status.split(" · ")[0] : status} · ${is_exact ? total : `at least ${total}`}`);
 }
 
 /** @param {ScanEvent} event */
@@ -148,8 +148,9 @@ async function start() {
       setText("#scan-error", "");
       setText("#scan-warnings", event.warnings.join("\n"));
       find("#no-rows").hidden = rows.hasChildNodes() || !(position || (event.done && (isTail || !event.next)));
+      listWindow = event.window;
       if (!position) showProgress(event);
-      if (event.window && !isEdited) pinExports(event.window);
+      if (!isTail) pinExports({ ...listWindow, listed: String(foundSoFar()) });
       if (isTail) silence = setTimeout(() => signal.aborted || setState("scanning", "Waiting for the brokers…"), SILENCE_MS);
       if (!isTail || !event.done) continue;
 
@@ -172,16 +173,18 @@ function stop(state) {
   setState(state, isTail ? "Paused" : `Cancelled · ${find("#scan-status").textContent}`);
 }
 
-/** @param {Record<string, string>} window */
-function pinExports(window) {
+/**
+ * Ties the exports to this list, whatever the form shows by now.
+ * @param {Record<string, string>} facts its offsets, or the number of matches that it has found
+ */
+function pinExports(facts) {
   for (const link of document.querySelectorAll("a[data-file]")) {
-    if (link instanceof HTMLAnchorElement) link.search = String(new URLSearchParams({ ...Object.fromEntries(new URLSearchParams(link.search)), ...window }));
+    if (link instanceof HTMLAnchorElement) link.search = String(new URLSearchParams({ ...Object.fromEntries(new URLSearchParams(link.search)), ...facts }));
   }
 }
 
-/** Makes the links that start a tail or an export select what the form shows, even before it is submitted. */
+/** Makes the links that start or stop a tail select what the form shows, even before it is submitted. */
 function updateLinks() {
-  isEdited = true;
   const fields = [...new FormData(/** @type {HTMLFormElement} */ (find("form.query")))];
   const selection = fields.filter(([name, value]) => name !== "tail" && value).map(([name, value]) => [name, String(value)]);
   for (const link of document.querySelectorAll("a[data-query]")) {

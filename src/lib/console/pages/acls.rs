@@ -121,8 +121,10 @@ pub async fn add(request: &PageRequest) -> Result<Response> {
         );
     }
 
-    if permission == Permission::Deny && !request.has("confirmed") {
-        return confirm_deny(&added);
+    if permission == Permission::Deny
+        && let Some(dialog) = render::unless_confirmed(request, &deny_question(&added))
+    {
+        return Ok(dialog);
     }
 
     let admin = request.console.dedicated_client().await?.admin();
@@ -141,13 +143,12 @@ fn selected_operations(request: &PageRequest, kind: ResourceKind) -> Result<Vec<
     }
 }
 
-fn confirm_deny(added: &[Acl]) -> Result<Response> {
+fn deny_question(added: &[Acl]) -> String {
     let sentences = Vec::from_iter(added.iter().map(|acl| visible(&acl.to_string()))).join("\n");
-    let question = format!(
+    format!(
         "A deny ACL overrides all allow ACLs, and applies to running clients. Add it?\n\n\
          {sentences}"
-    );
-    render::confirm(question, "on")
+    )
 }
 
 pub async fn remove(request: &PageRequest) -> Result<Response> {
@@ -155,8 +156,9 @@ pub async fn remove(request: &PageRequest) -> Result<Response> {
     let found = listed.into_iter().find(|acl| id_of(acl) == request.text("id"));
     let acl = found.ok_or_else(|| PageError::not_found("this ACL no longer exists"))?;
     let sentence = visible(&acl.to_string());
-    if !request.has("confirmed") {
-        return render::confirm(format!("Remove this ACL?\n\n{sentence}"), "on");
+    let question = format!("Remove this ACL?\n\n{sentence}");
+    if let Some(dialog) = render::unless_confirmed(request, &question) {
+        return Ok(dialog);
     }
     let admin = request.console.dedicated_client().await?.admin();
     for (_, removed) in admin.delete_acls(&[acl]).await? {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Stdio;
 
-use axum::response::Response;
+use axum::response::{Html, IntoResponse, Response};
 use serde_json::{Value, json};
 
 use crate::client::Topics;
@@ -12,7 +12,7 @@ use crate::console::error::{PageError, Result};
 use crate::console::history::Series;
 use crate::console::request::PageRequest;
 use crate::console::topology::{self, Topology};
-use crate::console::{Console, TOKEN_VARIABLE, chart, login, render, table};
+use crate::console::{Console, TOKEN_VARIABLE, chart, login, outage, render, table};
 use crate::records::command_line::CommandLine;
 use crate::tools::admin::health::{BrokerState, Controller};
 use crate::types::BrokerId;
@@ -31,7 +31,7 @@ const ACTIONS: [(&str, &str); 6] = [
 pub async fn show(request: &PageRequest) -> Result<Response> {
     let console = &request.console;
     let (topology, unreachable) = match topology::fetch(console, Topics::All).await {
-        Ok(topology) => (topology, None),
+        Ok(topology) => (topology, false),
         Err(error) => {
             let last_known = topology::unreachable(console);
             let is_outage = error.is_temporary() && !last_known.brokers.all.is_empty();
@@ -39,7 +39,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             if !is_outage && console.config.local.is_none() {
                 return Err(error);
             }
-            (last_known, Some(error.message))
+            (last_known, true)
         }
     };
     let cluster = &topology.cluster;
@@ -59,7 +59,6 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "command": request.command("top"),
         "id": cluster.id,
         "unreachable": unreachable,
-        "outdated": topology.warning(),
         "controller": controller,
         "live_count": cluster.brokers.len(),
         "topics_count": cluster.topics.values().filter(|topic| !topic.internal).count(),
@@ -69,6 +68,13 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "bytes": bytes,
     });
     render::page(request, "cluster", context)
+}
+
+/// Returns the layout's current notice, which is empty without an outage.
+pub async fn outage(request: &PageRequest) -> Result<Response> {
+    outage::refresh(&request.console).await;
+    let context = json!({ "outage": outage::known(&request.console) });
+    Ok(Html(render::fragment("outage", &context)?).into_response())
 }
 
 /// Describes every node that is registered, holds a replica or belongs to the local cluster.

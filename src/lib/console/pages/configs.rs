@@ -71,7 +71,6 @@ async fn fetch(request: &PageRequest) -> Result<(Vec<ConfigEntry>, Value)> {
             "broker": broker.get(),
             "brokers": Vec::from_iter(topology.brokers.all.keys().map(|id| id.get())),
             "down": down.as_ref().map(|error| &error.message),
-            "outdated": topology.warning(),
         });
         match down {
             Some(error) if request.has("config") => return Err(error),
@@ -120,22 +119,16 @@ pub async fn alter_topic(request: &PageRequest) -> Result<Response> {
     }
 
     let (entries, _) = fetch(request).await?;
-    let needs_confirmation = !request.has("confirmed")
-        && may_retain_less(policy_of(&entries), selected(request, &entries)?, &change.op);
+    let may_delete = may_retain_less(policy_of(&entries), selected(request, &entries)?, &change.op);
+    let question =
+        format!("This change to {name} may delete existing records of {topic}. Apply it?");
+    let dialog = if may_delete { render::unless_confirmed(request, &question) } else { None };
     let admin = request.console.dedicated_client().await?.admin();
+    let resource = ConfigResource::topic(topic.as_str());
     // An unconfirmed change is only validated.
-    admin
-        .alter_configs(
-            &ConfigResource::topic(topic.as_str()),
-            std::slice::from_ref(&change),
-            needs_confirmation,
-        )
-        .await?;
-    if needs_confirmation {
-        return render::confirm(
-            format!("This change to {name} may delete existing records of {topic}. Apply it?"),
-            "on",
-        );
+    admin.alter_configs(&resource, std::slice::from_ref(&change), dialog.is_some()).await?;
+    if let Some(dialog) = dialog {
+        return Ok(dialog);
     }
     render::done(format!("Updated {name}"), format!("/topics/{topic}/configs"))
 }
@@ -188,16 +181,13 @@ pub async fn alter_broker(request: &PageRequest) -> Result<Response> {
 
     let Effects { may_delete, notes, has_unchecked } =
         Box::pin(effects(&admin, &brokers, &affected, &change, source)).await;
-    let needs_confirmation = may_delete && !request.has("confirmed");
-    admin.alter_configs(&resource, std::slice::from_ref(&change), needs_confirmation).await?;
-    if needs_confirmation {
-        return render::confirm(
-            format!(
-                "This change to {name} may delete records of all topics that do not override it. \
-                 Apply it?"
-            ),
-            "on",
-        );
+    let question = format!(
+        "This change to {name} may delete records of all topics that do not override it. Apply it?"
+    );
+    let dialog = if may_delete { render::unless_confirmed(request, &question) } else { None };
+    admin.alter_configs(&resource, std::slice::from_ref(&change), dialog.is_some()).await?;
+    if let Some(dialog) = dialog {
+        return Ok(dialog);
     }
     let message = if has_unchecked {
         format!("Updated the cluster's default of {name}{notes}")

@@ -49,7 +49,11 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
     let states: Vec<_> = described.iter().filter_map(|(_, state)| state.as_ref().ok()).collect();
     let lags = groups::fetch_lags(client, &states, &warnings).await?;
     let rows = Vec::from_iter(described.iter().map(|(name, state)| match state {
-        Ok(state) => summary(state, &lags),
+        Ok(state) => {
+            let mut row = summary(state, &lags);
+            row["lag_notes"] = json!(warnings.take_about_group(name));
+            row
+        }
         Err(error) => json!({ "name": name, "error": error.to_string() }),
     }));
     let (rows, pager) = table::arrange(request, rows, names.len())?;
@@ -77,6 +81,7 @@ pub async fn of_topic(request: &PageRequest) -> Result<Response> {
             "state": info.state,
             "members": info.members_count(),
             "lag": lag.value(),
+            "lag_notes": warnings.take_about_group(&info.group),
         })
     });
     let (rows, pager) = table::arrange(request, rows.collect(), readers.len())?;
@@ -159,12 +164,20 @@ fn member(member: &GroupMember) -> Value {
     for tp in &member.assigned {
         assigned.entry(tp.topic.as_str()).or_default().insert(tp.partition.get());
     }
+    let mut tasks = Vec::new();
+    if let Some(own) = &member.tasks {
+        let roles = [("Active", &own.active), ("Standby", &own.standby), ("Warm-up", &own.warmup)];
+        for (role, ids) in roles.into_iter().filter(|(_, ids)| !ids.is_empty()) {
+            tasks.push((role, Vec::from_iter(ids.iter().map(ToString::to_string))));
+        }
+    }
     json!({
         "id": member.id,
         "instance": member.instance_id,
         "client": member.client_id,
         "host": member.host,
         "assigned": assigned,
+        "tasks": tasks,
     })
 }
 
@@ -183,10 +196,8 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
             .to_string();
     if !request.has("confirmed") {
         let partitions = count_of(state.committed.len() as u64, "partition");
-        return render::confirm(
-            format!("Delete group '{}' and its offsets in {partitions}?", visible(name)),
-            &offsets,
-        );
+        let question = format!("Delete group '{}' and its offsets in {partitions}?", visible(name));
+        return Ok(render::confirm(&question, &offsets));
     }
 
     if request.text("confirmed") != offsets {

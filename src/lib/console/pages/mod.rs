@@ -4,6 +4,7 @@ mod acls;
 mod cluster;
 mod configs;
 mod dead_letter;
+mod export;
 mod groups;
 mod produce;
 mod record;
@@ -51,6 +52,7 @@ macro_rules! routes {
 /// segment.
 const ROUTES: &[(MethodFilter, &str, Handler)] = routes! {
     GET "/" => cluster::show,
+    GET "/outage" => cluster::outage,
     POST "/nodes/{node}/{action}" => cluster::act,
     POST "/faults/remove" => cluster::remove_fault,
     GET "/topics" => topics::list,
@@ -68,7 +70,7 @@ const ROUTES: &[(MethodFilter, &str, Handler)] = routes! {
     POST "/topics/{topic}/configs/{config}" => configs::alter_topic,
     GET "/topics/{topic}/records" => records::show,
     GET "/topics/{topic}/scan" => records::scan,
-    GET "/topics/{topic}/export" => records::export,
+    GET "/topics/{topic}/export" => export::download,
     GET "/topics/{topic}/records/{partition}/{offset}" => record::show,
     GET "/topics/{topic}/records/{partition}/{offset}/{part}" => record::download,
     GET "/topics/{topic}/produce" => produce::form,
@@ -165,7 +167,10 @@ async fn dispatch(console: Arc<Console>, http: Request, handler: Handler) -> Res
         Ok(()) => timeout(HANDLER_TIMEOUT, handler(&request)).await.unwrap_or_else(timed_out),
         Err(error) => Err(error),
     };
-    request.console.history.mark_viewed();
+    // Every page polls this path, also one that shows no samples.
+    if request.path != "/outage" {
+        request.console.history.mark_viewed();
+    }
     response.unwrap_or_else(|error| {
         render::error(&request, &headers, &with_acl_hint(error, &request.path, is_change))
     })

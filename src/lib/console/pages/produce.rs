@@ -1,12 +1,12 @@
 //! Produces a new record, or an edited copy of a stored one. Fields that are not edited keep their
-//! exact bytes.
+//! exact bytes, unless the target topic's subject lacks their schema.
 
 use axum::response::Response;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use super::topic_schemas::TopicSchemas;
+use super::topic_schemas::{Expected, Fit, TopicSchemas};
 use super::{UNKNOWN_OUTCOME, blocking, dead_letter, record, topic_schemas, topics};
 use crate::client::{Header, NewRecord, Producer, RecordMetadata};
 use crate::console::error::{PageError, Result};
@@ -31,10 +31,10 @@ pub async fn form(request: &PageRequest) -> Result<Response> {
         let record = record::fetch(request).await?;
         blocking(request, move |request| copy_of(request, &record.view(&record.headers()))).await?
     } else {
-        let TopicSchemas { selectors: [key, value], warning } =
+        let TopicSchemas { parts: [key, value], warning } =
             Box::pin(topic_schemas::detect(request)).await?;
-        let field = |schema: Option<String>, default: Option<&[u8]>| {
-            schema.map_or_else(
+        let field = |expected: Expected, default: Option<&[u8]>| {
+            expected.selector().map_or_else(
                 || editable(default),
                 |schema| json!({ "encoding": "schema", "text": "", "schema": schema }),
             )
@@ -65,6 +65,11 @@ fn editable(bytes: Option<&[u8]>) -> Value {
     }
 }
 
+/// An empty name as text would make a blank row, which is not sent.
+fn editable_name(name: &[u8]) -> Value {
+    if name.is_empty() { json!({ "encoding": "hex", "text": "" }) } else { editable(Some(name)) }
+}
+
 fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
     if stored.headers.len() > record::HEADERS_MAX {
         return Err(PageError::invalid(format!(
@@ -93,6 +98,7 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
             "encoding": "schema",
             "text": text,
             "schema": schema,
+            "writer": schema,
             "original": original,
             "digest": digest(&schema, &text),
         })
@@ -108,7 +114,7 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
         .headers
         .iter()
         .filter(|header| original_topic.is_none() || !is_error_header(header.name))
-        .map(|header| [Some(header.name), header.value].map(editable))
+        .map(|header| [editable_name(header.name), editable(header.value)])
         .collect();
     Ok(json!({
         "key": field(0, stored.key),
@@ -122,13 +128,14 @@ fn copy_of(request: &PageRequest, stored: &RecordView<'_>) -> Result<Value> {
 /// Detects whether a decoded field was edited. Encoding it again could reorder maps or drop unknown
 /// fields.
 fn digest(schema: &str, text: &str) -> String {
-    STANDARD.encode(<sha2::Sha256 as sha2::Digest>::digest(format!("{schema}\n{text}")))
+    render::digest(&format!("{schema}\n{text}"))
 }
 
 pub async fn send(request: &PageRequest) -> Result<Response> {
     let topic = request.topic()?;
     let partition = request.number("partition")?.and_then(PartitionIndex::new);
-    let request = &Box::pin(with_topic_schemas(request)).await?;
+    let (request, mut risks) = Box::pin(with_topic_schemas(request)).await?;
+    let request = &request;
     let draft = blocking(request, Draft::parse).await?;
     if request.has("preview") {
         let command = request
@@ -145,10 +152,12 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
     // The shared client's short timeouts reveal an outage before the record is in doubt.
     let reached = topics::find(request).await;
     reached.map_err(|error| error.with_line("The record was not sent."))?;
-    if !request.has("confirmed")
-        && let Some(risk) = Box::pin(risk_of_text(request)).await?
-    {
-        return render::confirm(format!("{risk}\n\nProduce plain text anyway?"), "on");
+    risks.extend(Box::pin(risk_of_text(request)).await?);
+    if !risks.is_empty() {
+        let question = format!("{}\n\nProduce the record anyway?", risks.join("\n"));
+        if let Some(dialog) = render::unless_confirmed(request, &question) {
+            return Ok(dialog);
+        }
     }
 
     let (partition, stored) =
@@ -161,20 +170,64 @@ pub async fn send(request: &PageRequest) -> Result<Response> {
     )
 }
 
-/// Fills an empty schema field with the topic's schema. Without one, that part is sent as text.
-async fn with_topic_schemas(request: &PageRequest) -> Result<PageRequest> {
-    let mut request = request.clone();
-    for (index, part) in [RecordPart::Key, RecordPart::Value].into_iter().enumerate() {
-        let [encoding, schema] = ["encoding", "schema"].map(|name| format!("{part}_{name}"));
-        if request.text(&encoding) != "schema" || request.has(&schema) {
-            continue;
-        }
-        request = match topic_schemas::detect(&request).await?.selectors[index].take() {
-            Some(selector) => request.replacing(&schema, selector),
-            None => request.replacing(&encoding, "text".to_owned()),
-        };
+/// Lets the target topic decide the schema of each part for which the user has not named one. Also
+/// returns why its consumers may be unable to read a schema that a copy keeps.
+async fn with_topic_schemas(request: &PageRequest) -> Result<(PageRequest, Vec<String>)> {
+    let is_open = |part: &RecordPart| {
+        let param = |name: &str| request.text(&format!("{part}_{name}"));
+        param("encoding") == "schema" && ["", param("writer")].contains(&param("schema"))
+    };
+    let parts = Vec::from_iter([RecordPart::Key, RecordPart::Value].into_iter().filter(is_open));
+    if parts.is_empty() {
+        return Ok((request.clone(), Vec::new()));
     }
-    Ok(request)
+    let schemas = topic_schemas::detect(request).await?;
+    blocking(request, move |request| {
+        let mut request = request.clone();
+        let mut risks = Vec::new();
+        for part in parts {
+            let field = format!("{part}_schema");
+            let is_copy = request.has(&format!("{part}_original"));
+            request = match schemas.parts[part as usize].selector() {
+                _ if is_copy => {
+                    let (schema, risk) = schema_of_copy(&request, &schemas, part)?;
+                    risks.extend(risk);
+                    request.replacing(&field, schema)
+                }
+                Some(selector) => request.replacing(&field, selector.to_owned()),
+                None => request.replacing(&format!("{part}_encoding"), "text".to_owned()),
+            };
+        }
+        Ok((request, risks))
+    })
+    .await
+}
+
+/// Returns the schema for a part of a stored record, and the risk if it is not the target's.
+fn schema_of_copy(
+    request: &PageRequest,
+    schemas: &TopicSchemas,
+    part: RecordPart,
+) -> Result<(String, Option<String>)> {
+    let param = |suffix: &str| request.text(&format!("{part}{suffix}"));
+    let writer = param("_writer");
+    let topic = request.topic()?;
+    let fit = if request.text("copied_from") == topic.as_str() {
+        Fit::Fits
+    } else {
+        schemas.fit(request, part, writer)?
+    };
+    // No selector names a schema GUID, so only the stored bytes can keep one.
+    let is_unusable = writer.is_empty() && param("_digest") != digest(writer, param(""));
+    let kept = match schemas.parts[part as usize].selector() {
+        Some(selector) if is_unusable => selector,
+        Some(_) | None => writer,
+    };
+    Ok(match fit {
+        Fit::Fits => (kept.to_owned(), None),
+        Fit::Needs(selector) => (selector, None),
+        Fit::Doubtful(risk) => (kept.to_owned(), Some(risk)),
+    })
 }
 
 /// Writes the record with a client of its own.
@@ -216,10 +269,11 @@ async fn risk_of_text(request: &PageRequest) -> Result<Option<String>> {
     if !parts.into_iter().any(is_text) {
         return Ok(None);
     }
-    let TopicSchemas { selectors, warning } = Box::pin(topic_schemas::detect(request)).await?;
+    let TopicSchemas { parts: expected, warning } =
+        Box::pin(topic_schemas::detect(request)).await?;
     let topic = request.topic()?;
-    let mismatch =
-        parts.into_iter().zip(selectors).find(|(part, schema)| is_text(*part) && schema.is_some());
+    let mut parts = parts.into_iter().zip(expected);
+    let mismatch = parts.find(|(part, expected)| is_text(*part) && expected.selector().is_some());
     let risk = mismatch.map(|(part, _)| {
         format!(
             "The {part}s of {topic} have a schema. Its consumers may fail on a record without one."
@@ -250,10 +304,16 @@ impl Draft {
         if names.len() != values.len() || names.contains(&None) {
             return Err(PageError::invalid("each header needs a name and a value"));
         }
-        let mut draft = Draft {
-            headers: names.into_iter().flatten().zip(values).collect(),
-            ..Draft::default()
-        };
+        let mut draft = Draft::default();
+        let rows = names.into_iter().flatten().zip(values).zip(request.all("header_name_encoding"));
+        for ((name, value), name_encoding) in rows {
+            let is_blank = name_encoding == "text"
+                && name.is_empty()
+                && value.as_ref().is_none_or(Vec::is_empty);
+            if !is_blank {
+                draft.headers.push((name, value));
+            }
+        }
         draft.key = draft.parse_part(request, RecordPart::Key)?;
         draft.value = draft.parse_part(request, RecordPart::Value)?;
         Ok(draft)

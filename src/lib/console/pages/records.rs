@@ -1,4 +1,4 @@
-//! The record list: its page, the stream that fills it, and exports.
+//! The record list: its page, and the stream that fills it.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -9,28 +9,21 @@ use serde_json::{Value, json};
 
 use super::dead_letter::ErrorPreview;
 use super::{topics, with_acl_hint};
-use crate::console::error::{PageError, Result, Warnings};
+use crate::console::error::Result;
 use crate::console::render;
 use crate::console::request::{PageRequest, encode};
 use crate::console::scan::formats::{FORMAT_PARAMS, FORMATS, Formats};
 use crate::console::scan::query::{
-    Cursor, RecordQuery, Resolved, SELECTION, WINDOW, format_cursor, parse_cursor,
+    Cursor, RecordQuery, Resolved, SELECTION, WINDOW, describe_deleted, format_cursor, parse_cursor,
 };
 use crate::console::scan::{self, Output, Purpose};
-use crate::records::csv_output::CsvWriter;
-use crate::records::csv_rows::CsvCells;
-use crate::records::jsonl;
-use crate::records::offset_expr::OffsetExpr;
 use crate::records::payload::{Preview, Style};
 use crate::records::record::RecordView;
-use crate::records::terminal::Rendering;
 use crate::records::time::now_ms;
 use crate::tools::offsets::Watermarks;
 use crate::tools::read::backward_search::{Order, Page};
-use crate::tools::read::scan::{ScanError, Scanner};
+use crate::tools::read::scan::Scanner;
 use crate::tools::read::source::Ranges;
-use crate::tools::read::time_range;
-use crate::tools::write::target::SchemaFingerprints;
 use crate::types::{Offset, RecordCount};
 
 const PAGE_LEN: usize = 50;
@@ -44,9 +37,7 @@ const COUNT_WINDOW_LEN: i64 = 4096;
 const SEARCH_TIME: Duration = Duration::from_secs(30);
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(120);
 const TAIL_TIME_MAX: Duration = Duration::from_secs(8 * 3600);
-const EXPORT_TIME_MAX: Duration = Duration::from_secs(600);
 const TAIL_INTERVAL: Duration = Duration::from_millis(400);
-const EXPORT_CHUNK_BYTES: usize = 64 << 10;
 const CONDITION_HINT: &str = "A jq search lists every result, also false. To list only the records \
      for which the expression is true, search in Condition.";
 
@@ -89,11 +80,12 @@ fn stream_rows(request: &PageRequest, query: RecordQuery, output: &Output) -> Re
     let after = parse_cursor(request.text("after"))?;
     let before = parse_cursor(request.text("before"))?;
     let scanner = scan::start(&request.console, &query, output, Purpose::List)?;
-    let mut stream = RowStream { request, query, output, scanner, after, before };
+    let mut stream =
+        RowStream { request, query, output, scanner, after, before, lacks_partitions: false };
     loop {
         let rest = stream.send_page()?;
         if !request.has("tail") {
-            return if request.has("q") { stream.send_count(rest) } else { Ok(()) };
+            return if stream.query.is_narrowed() { stream.send_count(rest) } else { Ok(()) };
         }
         output.wait(tokio::time::sleep(TAIL_INTERVAL))?;
     }
@@ -109,6 +101,8 @@ struct RowStream<'a> {
     after: Cursor,
     /// The offsets at which the range ends.
     before: Cursor,
+    /// Whether a partition was unavailable for the last page.
+    lacks_partitions: bool,
 }
 
 impl RowStream<'_> {
@@ -118,10 +112,13 @@ impl RowStream<'_> {
         let is_tail = self.request.has("tail");
         let is_following = is_tail && !self.after.is_empty();
         let resolve = self.query.resolve(&self.scanner.client, &self.after);
-        let Resolved { mut ranges, logs, topic_id, unavailable } =
+        let Resolved { mut ranges, logs, topic_id, unavailable, deleted_count } =
             self.output.wait(Box::pin(resolve))??;
-        // A later page of the oldest records does not resolve the start again.
-        let window = (!is_tail && self.after.is_empty()).then(|| window_of(&topic_id, &ranges));
+        // Later pages and exports keep the offsets of the first page.
+        let is_first = !is_tail && self.after.is_empty() && !self.query.has_window();
+        let window = is_first.then(|| window_of(&topic_id, &ranges));
+        let deleted = describe_deleted(deleted_count);
+        self.lacks_partitions = unavailable.is_some();
         let unavailable = unavailable
             .map(|error| format!("The records of unavailable partitions are missing: {error}"));
         for (tp, range) in &mut ranges {
@@ -166,7 +163,7 @@ impl RowStream<'_> {
                 "rows": rows,
                 "gaps": gaps,
             });
-            let notes = unavailable.iter().chain(&hint).cloned();
+            let notes = unavailable.iter().chain(&deleted).chain(&hint).cloned();
             let event = json!({
                 "rows": render::fragment("record_rows", &context)?,
                 "scanned": total - page.unread_count(),
@@ -254,7 +251,7 @@ impl RowStream<'_> {
         gaps
     }
 
-    /// Counts the matches of a search that follow its page, for up to [`COUNT_TIME`].
+    /// Counts the matches of a search or a range that follow its page, for up to [`COUNT_TIME`].
     fn send_count(&mut self, mut rest: Ranges) -> Result<()> {
         let started = Instant::now();
         let mut count = 0_u64;
@@ -278,7 +275,12 @@ impl RowStream<'_> {
             }
             rest.retain(|_, range| range.start < range.end);
         }
-        send(self.output, &json!({ "later_matches": count, "is_counted": rest.is_empty() }))
+        let event = json!({
+            "later_matches": count,
+            "is_counted": rest.is_empty(),
+            "is_exact": rest.is_empty() && !self.lacks_partitions && !self.scanner.has_skipped(),
+        });
+        send(self.output, &event)
     }
 }
 
@@ -335,94 +337,4 @@ impl Row {
             "error": self.error.as_ref().map(ErrorPreview::json),
         })
     }
-}
-
-/// Downloads all matches in offset order. A failure aborts the download, so that a partial file
-/// cannot pass for a complete one. With `trailer`, the response instead ends with its outcome, from
-/// which the page learns the cause.
-pub async fn export(request: &PageRequest) -> Result<Response> {
-    let query = RecordQuery::parse(request)?;
-    let console = request.console.clone();
-    let cells = match request.text("format") {
-        "jsonl" => None,
-        "csv" => Some(CsvCells::Spreadsheet),
-        "exact.csv" => Some(CsvCells::Exact),
-        other => {
-            return Err(PageError::invalid(format!(
-                "unknown export format '{other}': use jsonl, csv or exact.csv"
-            )));
-        }
-    };
-    let mut csv = cells.map(|cells| CsvWriter::new(true, cells, Rendering::Raw));
-    if let Some(csv) = &mut csv {
-        csv.hold_rows();
-    }
-    let file_name = format!("{}.{}", query.topic, request.text("format"));
-    let mut write = move |output: &Output| {
-        let mut scanner = scan::start(&console, &query, output, Purpose::Export)?;
-        let Resolved { mut ranges, logs, unavailable, .. } =
-            output.wait(Box::pin(query.resolve(&scanner.client, &Cursor::new())))??;
-        if let Some(error) = unavailable {
-            return Err(error.into());
-        }
-        // Batch headers rule out most records after a time range, without decompressing them.
-        if matches!(query.range().to, Some(OffsetExpr::Time(_))) {
-            let warnings = Warnings::default();
-            let resolve = time_range::resolve(&scanner.client, query.range(), &logs, &warnings);
-            let by_time = output.wait(Box::pin(resolve))??;
-            for (tp, range) in &mut ranges {
-                let end = by_time.get(tp).map_or(range.start, |by_time| by_time.end);
-                range.end = range.end.min(end).max(range.start);
-            }
-        }
-        // Without a byte order mark, Excel does not read CSV as UTF-8.
-        let mut chunk =
-            if cells == Some(CsvCells::Spreadsheet) { "\u{feff}".into() } else { Vec::new() };
-        let cluster = scanner.client.config().clone();
-        let fingerprints = SchemaFingerprints::new(console.config.registry.clone(), cluster);
-        scanner.read(ranges, &mut |view, embed, results| {
-            match (&mut csv, results) {
-                (None, None) => {
-                    jsonl::write(&mut chunk, view, embed);
-                    fingerprints.append(&mut chunk, view);
-                }
-                (None, Some(lines)) => chunk.extend(lines.bytes().chain(*b"\n")),
-                (Some(csv), None) => csv.write_record(&mut chunk, view),
-                (Some(csv), Some(lines)) => {
-                    for line in lines.lines() {
-                        csv.write_json(&mut chunk, line.as_bytes()).map_err(ScanError::Invalid)?;
-                    }
-                    if csv.is_full() {
-                        csv.release(&mut chunk);
-                    }
-                }
-            }
-            if chunk.len() < EXPORT_CHUNK_BYTES {
-                Ok(())
-            } else {
-                let sent = output.send(std::mem::take(&mut chunk));
-                sent.map_err(|error| ScanError::Internal(error.message))
-            }
-        })?;
-        if let Some(csv) = &mut csv {
-            csv.release(&mut chunk);
-        }
-        output.send(chunk)
-    };
-    let has_trailer = request.has("trailer");
-    let path = request.path.clone();
-    let write = move |output: &Output| match write(output) {
-        outcome if has_trailer => {
-            output.send(trailer(outcome.map_err(|error| with_acl_hint(error, &path, false))))
-        }
-        outcome => outcome,
-    };
-    let body = scan::spawn(&request.console, EXPORT_TIME_MAX, write).await?;
-    Ok(render::download(&file_name, body))
-}
-
-/// Returns the error message, which is empty after a success, and then its length as eight digits.
-fn trailer(outcome: Result<()>) -> Vec<u8> {
-    let message = outcome.err().map(|error| error.message).unwrap_or_default();
-    format!("{message}{:08}", message.len()).into_bytes()
 }

@@ -1,5 +1,7 @@
 //! The live picture of a topic's partitions and replicas.
 
+use std::time::Instant;
+
 use axum::response::Response;
 use serde_json::{Value, json};
 
@@ -31,7 +33,9 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
     let shown = Vec::from_iter(partitions.iter().map(|partition| (topic, partition)));
     let brokers = Vec::from_iter(metadata.brokers.keys().copied());
     let ends = replicas::log_ends(&topology::best_effort(client), &shown, &brokers).await;
-    let current = ends.into_iter().map(|((tp, id), end)| ((tp.partition, id), end)).collect();
+    let now = Instant::now();
+    let current =
+        ends.into_iter().map(|((tp, id), end)| ((tp.partition, id), (end, now))).collect();
 
     let mut rows = Vec::new();
     for partition in partitions {
@@ -55,7 +59,6 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
         "command": request.command("topic describe").arg(&name),
         "topic": topics::summary(console, &topology, topic, &watermarks),
         "nodes": cluster::nodes(console, &topology),
-        "outdated": topology.warning(),
         "partitions": rows,
         "pager": pager,
     });
@@ -72,24 +75,22 @@ fn picture(
         partition.replicas.iter().map(|broker| (partition.index, *broker)).collect();
     keys.sort();
     last_known.extend(keys.iter().filter_map(|key| current.get_key_value(key)));
-    let newest = keys
-        .iter()
-        .filter_map(|key| last_known.get(key).copied())
-        .chain(high_watermark)
-        .max()
-        .unwrap_or(0);
+    let ends = keys.iter().filter_map(|key| last_known.get(key).map(|(end, _)| *end));
+    let newest = ends.chain(high_watermark).max().unwrap_or(0);
 
     let percent = |offset: i64| replicas::percent(newest - offset);
     let replica = |key @ (_, broker): &(_, BrokerId)| {
-        let role = replicas::role(partition, *broker, current.get(key).copied());
-        let end = last_known.get(key).copied();
+        let role = replicas::role(partition, *broker, current.get(key).map(|(end, _)| *end));
+        let (end, seen_at) = last_known.get(key).copied().unzip();
+        // The replica may have advanced since, so its figures come with their age.
+        let age = seen_at.filter(|_| !current.contains_key(key)).map(|at| at.elapsed());
         let behind =
             high_watermark.zip(end).map(|(high_watermark, end)| (high_watermark - end).max(0));
         json!({
             "node": broker.get(),
             "role": role,
             "end": end,
-            "is_current": current.contains_key(key),
+            "age": age.map(|age| age.as_millis() as u64),
             "behind": behind,
             "percent": end.map_or(0.0, percent),
         })

@@ -6,10 +6,8 @@ use imara_diff::{Algorithm, Diff, InternedInput};
 use serde_json::{Value, json};
 
 use super::{UNKNOWN_OUTCOME, blocking};
-use crate::client::Topics;
 use crate::console::error::{PageError, Result};
 use crate::console::request::{PageRequest, encode};
-use crate::console::topology;
 use crate::console::{render, table};
 use crate::records::command_line::quote;
 use crate::records::payload;
@@ -27,29 +25,18 @@ const SCHEMA_TYPES: [(&str, SchemaType); 3] = [
 ];
 
 pub async fn list(request: &PageRequest) -> Result<Response> {
-    // A registry keeps serving what it has read, but cannot register without its brokers.
-    let outage = match topology::fetch(&request.console, Topics::None).await {
-        Ok(topology) => topology.warning(),
-        Err(error) => error.is_temporary().then_some(error.message),
-    };
-    blocking(request, move |request| {
+    blocking(request, |request| {
         let command = request.registry_command("schema list");
         let Some(registry) = &request.console.config.registry else {
             return render::page(request, "schemas", json!({ "command": command }));
         };
-        let mut subjects = registry.latest_versions().map_err(|error| match &outage {
-            Some(outage) => {
-                PageError::unavailable("The cluster is unavailable", error).with_line(outage)
-            }
-            None => error.into(),
-        })?;
+        let mut subjects = registry.latest_versions()?;
         subjects.retain(|latest| request.filter_matches(&latest.subject));
         let (subjects, pager) =
             table::arrange(request, subjects.iter().map(summary).collect(), subjects.len())?;
         let context = json!({
             "command": command,
             "registry": registry.url(),
-            "outdated": outage,
             "subjects": subjects,
             "pager": pager,
         });
@@ -230,7 +217,7 @@ fn summary(version: &SubjectVersion) -> Value {
     json!({
         "subject": version.subject,
         "version": version.version,
-        "id": version.id,
+        "id": version.numeric_id().map_or_else(|| json!(version.shown_id()), Value::from),
         "type": version.text.schema_type.to_string(),
     })
 }

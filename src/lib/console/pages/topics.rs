@@ -39,7 +39,7 @@ pub async fn list(request: &PageRequest) -> Result<Response> {
             .switch("-r", true)
             .arg(format!("(?i).*{}.*", regex::escape(request.text("q").trim())));
     }
-    let context = json!({ "command": command, "topics": rows, "pager": pager, "outdated": topology.warning() });
+    let context = json!({ "command": command, "topics": rows, "pager": pager });
     render::page(request, "topics", context)
 }
 
@@ -143,11 +143,11 @@ pub async fn grow(request: &PageRequest) -> Result<Response> {
     let topic = client.refresh_topic(&name, false).await?;
     check_changeable(request, &topic)?;
     state_topics::check_growable(&name)?;
-    if !request.has("confirmed")
-        && let Some(question) = Box::pin(retention::growth_question(&client, &topic)).await?
+    if let Some(question) = Box::pin(retention::growth_question(&client, &topic)).await?
+        && let Some(dialog) = render::unless_confirmed(request, &question)
     {
         client.admin().create_partitions(&name, count, &[], true).await?;
-        return render::confirm(question, "on");
+        return Ok(dialog);
     }
     client.admin().create_partitions(&name, count, &[], false).await?;
     render::done(
@@ -224,10 +224,8 @@ async fn confirm_purge(
     let records = count_of(total.unsigned_abs(), "record");
     let partitions = count_of(tps.len() as u64, "partition");
     let ends = watermarks.end_offsets().map(|(tp, end)| (tp.partition.get(), end.get())).collect();
-    render::confirm(
-        format!("Permanently delete {records} from {partitions} of {name}?"),
-        &format_cursor(&ends),
-    )
+    let question = format!("Permanently delete {records} from {partitions} of {name}?");
+    Ok(render::confirm(&question, &format_cursor(&ends)))
 }
 
 pub async fn delete(request: &PageRequest) -> Result<Response> {

@@ -88,16 +88,13 @@ pub async fn save(request: &PageRequest) -> Result<Response> {
     }
     if !is_new {
         check_not_needed(request, user)?;
-    }
-    if !is_new && !request.has("confirmed") {
         let own = if is_own_user(request, user) { " This console is one of them." } else { "" };
-        return render::confirm(
-            format!(
-                "Replace the password of '{shown}'? Clients with the old one cannot connect \
-                 again.{own}"
-            ),
-            "on",
+        let question = format!(
+            "Replace the password of '{shown}'? Clients with the old one cannot connect again.{own}"
         );
+        if let Some(dialog) = render::unless_confirmed(request, &question) {
+            return Ok(dialog);
+        }
     }
 
     let credentials = users::new_credentials(&existing, only, None);
@@ -129,19 +126,20 @@ pub async fn delete(request: &PageRequest) -> Result<Response> {
     let admin = client.admin();
     let mut acls = Box::pin(users::orphaned_acls(&admin, user, None)).await?;
     Box::pin(users::keep_last_acls(&client, std::slice::from_mut(&mut acls))).await?;
-    if !request.has("confirmed") {
-        let listed: Vec<String> = acls.iter().map(|acl| visible(&acl.to_string())).collect();
-        let with_acls = if acls.is_empty() {
-            String::new()
-        } else {
-            format!(" and its ACLs ({})", listed.join("; "))
-        };
-        return render::confirm(
-            format!(
-                "Delete user '{shown}'{with_acls}? Its clients cannot connect again. Its deny ACLs and quotas are kept."
-            ),
-            "on",
-        );
+    let mut listed = Vec::from_iter(acls.iter().map(|acl| visible(&acl.to_string())));
+    // Brokers list ACLs in any order.
+    listed.sort();
+    let with_acls = if acls.is_empty() {
+        String::new()
+    } else {
+        format!(" and its ACLs ({})", listed.join("; "))
+    };
+    let question = format!(
+        "Delete user '{shown}'{with_acls}? Its clients cannot connect again. Its deny ACLs and \
+         quotas are kept."
+    );
+    if let Some(dialog) = render::unless_confirmed(request, &question) {
+        return Ok(dialog);
     }
     let deleted = Box::pin(users::delete(&admin, user, None, false)).await?;
     if deleted.is_empty() {

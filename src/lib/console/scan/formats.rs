@@ -127,19 +127,19 @@ impl Formats {
         if self == Formats::AUTO {
             return command.flag("-s", if has_registry { "auto" } else { "" }).switch("-J", true);
         }
-        self.add_deserializers(Some(if has_registry { "auto" } else { "raw" }), command)
+        self.add_deserializers([Some(if has_registry { "auto" } else { "raw" }); 2], command)
     }
 
-    /// Like [`Formats::add_flags`], but leaves a part in the Auto format to the command's default.
-    pub(in crate::console) fn add_chosen_flags(self, command: CommandLine) -> CommandLine {
-        self.add_deserializers(None, command)
-    }
-
-    /// `auto` is the deserializer for the Auto format, if the command is to name one.
-    fn add_deserializers(self, auto: Option<&str>, mut command: CommandLine) -> CommandLine {
-        let names = self.0.map(|name| match name {
+    /// Adds the flags for these formats. `auto` has the deserializer of each part for the Auto
+    /// format, if the command is to name one.
+    pub(in crate::console) fn add_deserializers(
+        self,
+        auto: [Option<&str>; 2],
+        mut command: CommandLine,
+    ) -> CommandLine {
+        let names = [0, 1].map(|index| match self.0[index] {
             "text" | "hex" => Some("raw"),
-            "auto" => auto,
+            "auto" => auto[index],
             name => Some(name),
         });
         if names == [Some("raw"); 2] {

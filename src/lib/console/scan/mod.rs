@@ -95,14 +95,14 @@ pub async fn spawn(
     ))
 }
 
-/// What a scan is for, which decides what it decodes and what a bad record means.
+/// What a scan is for, which decides what it decodes of a match. The query alone decides what matches.
 #[derive(Clone, Copy)]
 pub enum Purpose {
     /// A bad record gets a warning, and [`RecordQuery::on_error`] decides whether it is listed.
     List,
     /// A file cannot carry a warning, so a record that the list would skip fails the scan.
     Export,
-    /// Records are only selected, and bad ones are skipped with a warning.
+    /// The records of the list are only selected.
     Redrive,
 }
 
@@ -118,7 +118,7 @@ pub fn start(
         (Purpose::List, on_error) => (Needs::both(Need::Displayed), on_error),
         (Purpose::Export, OnError::Skip) => (query.needs(Need::Passed), OnError::Fail),
         (Purpose::Export, on_error) => (Needs::both(Need::Read), on_error),
-        (Purpose::Redrive, _) => (Needs::default(), OnError::Skip),
+        (Purpose::Redrive, on_error) => (Needs::default(), on_error),
     };
     let search =
         if matches!(purpose, Purpose::Redrive) { query.condition() } else { query.search.clone() };

@@ -14,6 +14,7 @@ use crate::records::jq::JqFilter;
 use crate::records::offset_expr::{
     OffsetExpr, OffsetRange, parse_offset, parse_range, parse_typed,
 };
+use crate::records::text::count_of;
 use crate::records::time::{format_time, now_ms};
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::read::backward_search::Order;
@@ -60,6 +61,8 @@ pub struct Resolved {
     pub topic_id: String,
     /// The error of a partition that `ranges` lacks.
     pub unavailable: Option<ClientError>,
+    /// The number of offsets in the query's window that the logs no longer have.
+    pub deleted_count: i64,
 }
 
 /// Parses the fields From and Before as `klog consume -o` does. Also returns that argument, which is
@@ -181,7 +184,7 @@ impl RecordQuery {
         self.times
     }
 
-    /// Returns what the list, the export and the command do with a record that cannot be decoded.
+    /// Returns what the list, the export, a redrive and their commands do with a bad record.
     /// It is skipped only if the search cannot judge it, because dead letters are often such records.
     pub fn on_error(&self) -> OnError {
         // `--on-error raw` would stop where an expression fails, and show it binary data as null.
@@ -189,11 +192,10 @@ impl RecordQuery {
     }
 
     /// Returns what a search with [`OnError::Skip`] needs of a match. A part in the Auto format is
-    /// needed only as `lenient`, unless the search reads values.
+    /// needed only as `lenient`, so that a key which is merely shown cannot drop a match.
     pub fn needs(&self, lenient: Need) -> Needs {
-        let need = |name| if name == "auto" && !self.reads_value() { lenient } else { Need::Read };
-        let [key, value] = self.formats.0.map(need);
-        Needs { key, value }
+        let [key, value] = self.formats.0.map(|it| if it == "auto" { lenient } else { Need::Read });
+        Needs { key, value: if self.reads_value() { Need::Read } else { value } }
     }
 
     fn reads_value(&self) -> bool {
@@ -202,6 +204,16 @@ impl RecordQuery {
             Search::Grep(argument) => argument.starts_with("v:"),
             Search::Where(code) | Search::Jq(code) => JqFilter::code_reads(code, "value"),
         }
+    }
+
+    /// Returns whether the offsets are those of an earlier request.
+    pub fn has_window(&self) -> bool {
+        !self.window[0].is_empty()
+    }
+
+    /// Returns whether the user has asked for only some of the records, and so wants their number.
+    pub fn is_narrowed(&self) -> bool {
+        self.search != Search::All || !self.range_argument.is_empty()
     }
 
     pub fn range(&self) -> OffsetRange {
@@ -232,12 +244,21 @@ impl RecordQuery {
         };
         let counts_from_end = matches!(self.from, OffsetExpr::End | OffsetExpr::BeforeEnd(_));
         let mut ranges = Ranges::new();
+        let mut deleted_count = 0_i64;
         for ((tp, resolved), (_, end)) in starts.into_iter().zip(ends) {
             let Some((log_start, log_end)) = watermarks.of(&tp) else { continue };
-            let [fixed_start, fixed_end] = self.window.each_ref().map(|cursor| {
-                let offset = cursor.get(&tp.partition.get()).copied().and_then(Offset::new);
-                offset.map(|offset| offset.clamp(log_start, log_end))
-            });
+            let window = self
+                .window
+                .each_ref()
+                .map(|cursor| cursor.get(&tp.partition.get()).copied().and_then(Offset::new));
+            let [fixed_start, fixed_end] =
+                window.map(|offset| offset.map(|offset| offset.clamp(log_start, log_end)));
+            if let ([Some(first), Some(end)], Some(kept_first), Some(kept_end)) =
+                (window, fixed_start, fixed_end)
+            {
+                let deleted = (end - first).get() - (kept_end - kept_first).get();
+                deleted_count = deleted_count.saturating_add(deleted.max(0));
+            }
             let resolved = fixed_start.unwrap_or(resolved);
             let end = fixed_end.unwrap_or(end);
             let start = match after.get(&tp.partition.get()).copied().and_then(Offset::new) {
@@ -249,7 +270,8 @@ impl RecordQuery {
             ranges.insert(tp, start..end);
         }
         let unavailable = watermarks.failed.pop().map(|(_, error)| error);
-        Ok(Resolved { ranges, logs: watermarks, topic_id: id_text(topic.id), unavailable })
+        let topic_id = id_text(topic.id);
+        Ok(Resolved { ranges, logs: watermarks, topic_id, unavailable, deleted_count })
     }
 
     /// Returns the `klog consume` command for the list. A window needs one for each partition.
@@ -301,14 +323,17 @@ impl RecordQuery {
 
     /// Adds the flags with which `klog topic redrive` selects the same records.
     pub fn add_redrive_flags(&self, command: CommandLine) -> CommandLine {
-        let on_error = if self.search == Search::All { OnError::Fail } else { OnError::Skip };
+        let on_error = if self.search == Search::All { OnError::Fail } else { self.on_error() };
         self.condition().add_flags(command.flag("-o", &self.range_argument), on_error)
     }
 
     fn add_format_flags(&self, request: &PageRequest, command: CommandLine) -> CommandLine {
         // `-s auto` would make `--on-error skip` leave out what the list shows as stored.
-        if self.on_error() == OnError::Skip && !self.reads_value() {
-            return self.formats.add_chosen_flags(command);
+        if self.on_error() == OnError::Skip {
+            let decodes_value = self.reads_value() && request.console.config.registry.is_some();
+            return self
+                .formats
+                .add_deserializers([None, decodes_value.then_some("auto")], command);
         }
         self.formats.add_flags(request, command)
     }
@@ -317,6 +342,13 @@ impl RecordQuery {
         let may_fail = self.search.is_expression() || self.formats.may_decode(&request.console);
         self.search.add_flags(command, if may_fail { self.on_error() } else { OnError::Fail })
     }
+}
+
+/// Explains [`Resolved::deleted_count`], unless it is zero.
+pub fn describe_deleted(count: i64) -> Option<String> {
+    let offsets = count_of(count.unsigned_abs(), "offset");
+    (count > 0)
+        .then(|| format!("Since the search, the brokers have deleted {offsets} of its range."))
 }
 
 /// Parses a cursor such as `0-120.1-87`: for each partition, the offset at which the previous page
