@@ -83,7 +83,16 @@ export async function accessChecks({ origin, prefix, authorizing }) {
 
     assert.match(await decline(`Delete ${user}`), /Delete user/);
     authenticate("second");
-    await confirm(`Delete ${user}`);
+    const questions = [];
+    const agree = (dialog) => {
+      questions.push(dialog.message());
+      if (questions.length === 1) klog(["acl", "add", "read", "--user", user, "--topic", "late", "-b", authorizing.address]);
+      return dialog.accept();
+    };
+    page.on("dialog", agree);
+    await press(`Delete ${user}`);
+    await shows("#toasts", /Deleted user/).finally(() => page.off("dialog", agree));
+    assert.deepEqual(questions.map((question) => /changed since you agreed.*late/s.test(question)), [false, true]);
     await page.getByText("No users yet").waitFor();
     assert.throws(() => authenticate("second"), /cannot authenticate/);
   });

@@ -31,7 +31,7 @@ export async function faultChecks({ origin, prefix }) {
     await page.locator(`[data-role=leader]:not([data-node="${leader}"])`).waitFor();
     assert.match((await send(`${origin}/nodes/${leader}/pause`, { origin }, {})).body, /cannot pause node \d: .*killed/);
     produce(topic, numbered(20));
-    await shows(`[data-node="${leader}"]`, /offline Last seen 5 20 behind/);
+    await shows(`[data-node="${leader}"]`, /offline \S+s ago: 5 at most 20 behind/);
 
     // Below min.insync.replicas the high watermark stops, so the log ends move ahead of it.
     klog(`topic config set ${topic} min.insync.replicas=3`);
@@ -79,8 +79,11 @@ export async function faultChecks({ origin, prefix }) {
   });
 
   await check("pages report that the brokers are down, and recover", async () => {
+    const form = await context.newPage();
+    await form.goto(`${origin}/acls/add`);
     await open(origin);
     klog("cluster kill 1 2 3");
+    await form.locator("#outdated", { hasText: "No node is running" }).waitFor();
     const tab = await context.newPage();
     await eventually(async () => assert.equal((await tab.goto(`${origin}/groups`)).status(), 503));
     assert.match(await tab.textContent("#error"), /127\.0\.0\.1/);
@@ -90,6 +93,7 @@ export async function faultChecks({ origin, prefix }) {
       await shows(`#node-${node}`, /Kill/);
     }
     await tab.getByRole("heading", { name: "Groups", exact: true }).waitFor();
-    await tab.close();
+    await form.locator("#outdated").waitFor({ state: "hidden" });
+    await Promise.all([tab.close(), form.close()]);
   });
 }

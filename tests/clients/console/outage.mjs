@@ -35,7 +35,7 @@ export async function outageChecks({ prefix }) {
     control("kill", 3);
     await shows(".stats", /2 of 3.*Node [12]/);
     await eventually(async () => {
-      const { body } = await send(`${origin}/configs/log.cleaner.backoff.ms?broker=1`, headers, { value: "30s", confirmed: "on" });
+      const { body } = await send(`${origin}/configs/log.cleaner.backoff.ms?broker=1`, headers, { value: "30s" });
       assert.match(body, /default of log.cleaner.backoff.ms\\nNode 3 could not be checked/);
     });
     await open(`${origin}/configs?broker=3`);
@@ -60,6 +60,8 @@ export async function outageChecks({ prefix }) {
     await open(`${origin}/topics?q=${topic}`);
     assert.doesNotMatch(await page.textContent("tbody"), /healthy/);
     await assertFits("no-quorum-topics");
+    await open(`${origin}/users/edit`);
+    await shows("#outdated", /may be outdated/);
     await open(`${origin}/groups?q=no-such-group`);
     await shows("[data-live]", /groups of node \d are missing.*The groups cannot be listed/);
     await assertFits("no-quorum-groups");

@@ -198,13 +198,31 @@ export async function recordChecks({ origin, prefix }) {
     assert.equal((await download("Download the value")).toString("base64"), AWKWARD[4].value_b64);
   });
 
-  await check("an export and the live tail use a filter that was not submitted", async () => {
-    await records(many);
+  await check("the live tail uses a filter that was not submitted, and an export is the list", async () => {
+    await records(many, { q: '"n":8}' });
+    await listed();
     await field("Expression").fill('"n":7}');
-    assert.deepEqual(jsonLines(String(await download("JSON lines"))).map(({ key }) => key), ["k7"]);
+    assert.deepEqual(jsonLines(String(await download("JSON lines"))).map(({ key }) => key), ["k8"]);
     await follow("Live tail");
     await shows("#scan-status", /Live/);
     assert.deepEqual(await texts("#rows .key"), ["k7"]);
+  });
+
+  await check("an export keeps the offsets of the first page, and says what was deleted since", async () => {
+    const topic = `${prefix}-trimmed`;
+    klog(`topic create ${topic} -p 1`);
+    produce(topic, numbered(60));
+    await records(topic, { q: "n" });
+    await shows("#scan-status", /60 matches in total/);
+    produce(topic, numbered(5));
+    await follow("Older");
+    await shows("#scan-status", /^10 records · 60 matches in total/);
+    assert.equal(jsonLines(String(await download("JSON lines"))).length, 60);
+    assert.equal(await page.textContent("#export-warning"), "");
+    klog(`topic trim ${topic} -o 25 -y`);
+    assert.equal(jsonLines(String(await download("JSON lines"))).length, 35);
+    await shows("#export-warning", /has 35 records, but the list had 60.*deleted 25 offsets/);
+    await assertFits("export-incomplete");
   });
 
   await check("an export that fails late says why, and saves nothing", async () => {

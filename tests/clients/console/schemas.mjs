@@ -123,6 +123,20 @@ export async function schemaChecks({ origin, prefix }) {
     await shows("#export-error", /select Raw as the format/);
   });
 
+  await check("a record that is resent to a topic with another subject gets that schema", async () => {
+    const [from, to] = [`${prefix}-carts`, `${prefix}-invoices`];
+    klog(`topic create ${from} ${to} -p 1`);
+    klog(`schema register ${to}-value - --type avro`, JSON.stringify({ type: "record", name: "Invoice", fields: fields.toReversed() }));
+    klog(`produce ${from} --value-schema ${topic}-value:1`, '{"id":1}\n');
+    await open(`${origin}/topics/${from}/produce?partition=0&offset=0`);
+    await page.fill("[name=topic]", to);
+    assert.equal(await page.inputValue("[name=value_schema]"), "");
+    await field("Value").fill('{"id":2}');
+    await assertFits("resend-elsewhere");
+    await submit("Produce record");
+    assert.equal(klog(`consume ${to} -e -s avro`), '{"note":"<b>","id":2}\n');
+  });
+
   await check("a comparison marks a reference that has changed", async () => {
     const [subject, money] = [`${prefix}-price-value`, `${prefix}-currency`];
     for (const [index, symbols] of [["EUR"], ["EUR", "USD"]].entries()) {

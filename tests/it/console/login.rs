@@ -43,6 +43,14 @@ impl Session<'_> {
         self.console.exchange("POST", path, &self.header, form)
     }
 
+    /// Posts a form that must be confirmed, and returns it with the user's consent.
+    fn agree(&self, path: &str, form: &str) -> String {
+        let (_, response) = self.post(path, form);
+        let reply: Value =
+            serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+        format!("{form}&confirmed={}", reply["state"].as_str().unwrap())
+    }
+
     fn is_valid(&self) -> bool {
         let (status, response) = self.get("/session");
         assert!(matches!(status, 200 | 401), "{response}");
@@ -227,9 +235,9 @@ fn a_deleted_user_or_a_new_password_ends_the_session() {
     let sandbox = cluster(CLUSTER);
     let console = console(&sandbox, &[]);
     let [alice, bob] = ["alice", "bob"].map(|user| sign_in(&console, user));
-    let form = "name=alice&password=new&repeated=new&confirmed=on";
-    let (status, response) = alice.post("/users/edit", form);
-    assert_eq!(status, 200, "{response}");
+    let form = "name=alice&password=new&repeated=new";
+    let (status, response) = alice.post("/users/edit", &alice.agree("/users/edit", form));
+    assert!(status == 200 && response.contains("Changed the password"), "{response}");
     alice.wait_for_end();
     assert!(bob.is_valid());
     assert!(session_from(&console, attempt(&console, "alice", "new")).is_valid());
@@ -360,12 +368,30 @@ fn only_an_https_public_url_uses_a_cookie() {
 }
 
 #[test]
+fn acl_that_is_added_during_a_confirmation_is_not_deleted_unseen() {
+    let sandbox = cluster(CLUSTER);
+    let console = console(&sandbox, &[]);
+    let alice = sign_in(&console, "alice");
+    let agreed = alice.agree("/users/delete", "name=bob");
+    sandbox.run("acl add write --user bob --topic late").assert_success();
+    let (_, response) = alice.post("/users/delete", &agreed);
+    assert!(
+        response.contains("changed since you agreed") && response.contains("late"),
+        "{response}"
+    );
+    assert!(sandbox.run("acl list --user bob").assert_success().stdout.contains("late"));
+
+    let (_, response) = alice.post("/users/delete", &alice.agree("/users/delete", "name=bob"));
+    assert!(response.contains("Deleted user bob"), "{response}");
+}
+
+#[test]
 fn refusals_name_their_reason() {
     let sandbox = cluster(CLUSTER);
     let console = console(&sandbox, &[]);
     let bob = sign_in(&console, "bob");
     assert!(bob.get("/groups").1.contains("only the topics and groups that you may see"));
-    let form = "topic=orders&key=&key_encoding=null&value=a&value_encoding=text&confirmed=on";
+    let form = "topic=orders&key=&key_encoding=null&value=a&value_encoding=text";
     let (status, body) = bob.post("/produce", form);
     assert!(status == 403 && body.contains("klog acl add write --user NAME --topic"), "{body}");
 

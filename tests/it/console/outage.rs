@@ -54,19 +54,67 @@ fn fenced_node_is_still_counted_when_the_others_fail() {
 }
 
 #[test]
-fn schemas_page_names_an_outage_until_it_ends() {
+fn every_page_names_an_outage_until_it_ends() {
     let cluster = LocalCluster::up("--with registry");
-    let mut command = cluster.sandbox.command(&["console", "--listen", "127.0.0.1:0"]);
-    command.env("KLOG_CLUSTER", "dev");
-    let console = Console::spawn(command);
-    let await_page = |text: &str| {
-        let shows_text = || console.send("GET", "/schemas", "").1.contains(text);
-        until(text, TEST_TIMEOUT, || shows_text().then_some(()));
+    let console = console_of(&cluster, &[]);
+    let await_notice = |text: &str| {
+        until(text, TEST_TIMEOUT, || console.get("/outage").contains(text).then_some(()));
     };
-    let no_notice = r#"id="outdated"></p>"#;
-    await_page(no_notice);
+    let assert_pages_show = |text: &str| {
+        for path in ["/schemas/register", "/users/edit", "/acls/add", "/create-topic"] {
+            let page = console.get(path);
+            assert!(page.contains(text), "{path}: {page}");
+        }
+    };
+    let no_notice = r#"role="status"></p>"#;
+    await_notice(no_notice);
     cluster.sandbox.cluster("kill 2 3").assert_success();
-    await_page("No controller responds");
-    cluster.sandbox.cluster("start 2 3").assert_success();
-    await_page(no_notice);
+    await_notice("No controller responds");
+    assert_pages_show("No controller responds");
+    cluster.sandbox.cluster("kill 1").assert_success();
+    assert_pages_show("No node is running");
+    cluster.sandbox.cluster("start 1 2 3").assert_success();
+    await_notice(no_notice);
+}
+
+#[test]
+fn read_only_profile_cannot_control_nodes() {
+    let cluster = LocalCluster::up("-n 1");
+    let create = format!("profile set ro -b {} --read-only", cluster.sandbox.brokers());
+    cluster.sandbox.run(&create).assert_success();
+    let console = console_of(&cluster, &["--profile", "ro"]);
+    let page = console.get("/");
+    assert!(page.contains("Local cluster") && page.contains(">read-only<"), "{page}");
+    assert!(!page.contains("Kill node"), "{page}");
+    for action in ["kill", "pause", "isolate"] {
+        let (status, body) = console.send("POST", &format!("/nodes/1/{action}"), "");
+        assert!(status == 403 && body.contains("read-only"), "{body}");
+    }
+}
+
+#[test]
+fn lag_of_a_replica_that_does_not_respond_says_its_age() {
+    let cluster = LocalCluster::up("");
+    cluster.sandbox.run("topic create t --assign 1:2:3").assert_success();
+    let console = console_of(&cluster, &[]);
+    let await_page = |text: &str| {
+        let page = || Some(console.get("/topics/t/partitions"));
+        until(text, TEST_TIMEOUT, || page().filter(|page| page.matches(text).count() == 3))
+    };
+    await_page("Log end <b>0</b>");
+    cluster.sandbox.produce("t", &"record\n".repeat(100));
+    cluster.sandbox.cluster("kill 3").assert_success();
+    let page = until("the lag is shown", TEST_TIMEOUT, || {
+        Some(console.get("/topics/t/partitions")).filter(|page| page.contains("100 behind"))
+    });
+    assert!(page.contains(" ago: <b>0</b>") && page.contains("at most 100 behind"), "{page}");
+}
+
+fn console_of(cluster: &LocalCluster, flags: &[&str]) -> Console {
+    let mut command = cluster.sandbox.command(&["console", "--listen", "127.0.0.1:0"]);
+    if flags.is_empty() {
+        command.env("KLOG_CLUSTER", "dev");
+    }
+    command.args(flags);
+    Console::spawn(command)
 }

@@ -26,7 +26,8 @@ impl Setup {
         std::fs::write(&schema, ORDER).unwrap();
         sandbox.run(&format!("schema register orders-value {}", schema.display())).assert_success();
         let mut command = sandbox.command(&["console", "--listen", "127.0.0.1:0"]);
-        command.env("KLOG_CLUSTER", "dev");
+        // Pages show UTC, whatever the zone of the process is.
+        command.env("KLOG_CLUSTER", "dev").env("TZ", "CET-1");
         Setup { console: Console::spawn(command), sandbox }
     }
 
@@ -57,6 +58,35 @@ impl Setup {
         let shown = page.split_once("id=\"command\"").unwrap().1.split(['>', '<']).nth(1).unwrap();
         let entities = [("&#x27;", "'"), ("&#39;", "'"), ("&quot;", "\""), ("&gt;", ">")];
         entities.iter().fold(shown.to_owned(), |text, (from, to)| text.replace(from, to))
+    }
+
+    /// Returns the number of records that the redrive form offers to send.
+    fn redriven_count(&self, topic: &str, query: &str) -> usize {
+        let page = self.console.get(&format!("/topics/{topic}/redrive?preview=on&{query}"));
+        let count = page.split_once(r#"name="records" value=""#).expect(&page).1;
+        count.split('"').next().unwrap().parse().unwrap()
+    }
+
+    /// Registers a subject whose records have these `int` fields.
+    fn register(&self, subject: &str, names: &[&str]) {
+        let fields = names.iter().map(|name| json!({ "name": name, "type": "int", "default": 7 }));
+        let schema = json!({ "type": "record", "name": "Order", "fields": Vec::from_iter(fields) });
+        let path = self.sandbox.path("schema.avsc");
+        std::fs::write(&path, schema.to_string()).unwrap();
+        self.sandbox.run(&format!("schema register {subject} {}", path.display())).assert_success();
+    }
+
+    /// Opens "Edit and resend" for the first record of `orders`, and posts its presets.
+    fn resend(&self, target: &str, value: &str) -> String {
+        let page = self.console.get("/topics/orders/produce?partition=0&offset=0");
+        let preset = Regex::new(r#"name="(copied_from|value_\w+)"[^>]* value="([^"]*)""#).unwrap();
+        let mut form = form_urlencoded::Serializer::new(String::new());
+        for found in preset.captures_iter(&page) {
+            form.append_pair(&found[1], &found[2].replace("&#x2f;", "/"));
+        }
+        form.extend_pairs([("topic", target), ("value", value)]);
+        form.extend_pairs([("key_encoding", "null"), ("value_encoding", "schema")]);
+        self.console.send("POST", "/produce", &form.finish()).1
     }
 
     fn run_command(&self, topic: &str, query: &str) -> String {
@@ -241,6 +271,149 @@ fn subject_of_a_topic_with_plain_json_is_not_applied() {
     let (status, body) = setup.console.send("POST", "/produce", form);
     assert!(status == 200 && body.contains("Produced"), "{body}");
     assert_eq!(setup.sandbox.run("consume orders -e").assert_success().stdout, "{}\n{}\n");
+}
+
+#[test]
+fn list_export_and_redrive_select_alike_if_a_key_cannot_be_decoded() {
+    let setup = Setup::new();
+    setup.sandbox.run("topic create work").assert_success();
+    let keys: [&[u8]; 3] = [b"odd", b"\0\0\0\0\x63odd", b"odd"];
+    let value = base64(&[0, 0, 0, 0, 1, 2]);
+    setup.produce("dlt", keys.map(|key| json!({ "key_b64": base64(key), "value_b64": value })));
+    let all = BTreeSet::from([0, 1, 2]);
+    for query in
+        ["in=value&q=id", "in=where&q=.value.id==1", "in=jq&q=select(.value.id==1)", "in=key&q=odd"]
+    {
+        assert_eq!(setup.listed("dlt", query), all, "{query}");
+        assert_eq!(setup.events("dlt", query).last().unwrap()["is_exact"], true, "{query}");
+        assert_eq!(offsets(&setup.export("dlt", query)), all, "{query}");
+        assert_eq!(offsets(&setup.run_command("dlt", query)), all, "{query}");
+        assert_eq!(setup.redriven_count("dlt", &format!("target=work&{query}")), 3, "{query}");
+    }
+}
+
+#[test]
+fn time_range_is_in_utc_and_has_a_total() {
+    let setup = Setup::new();
+    setup.sandbox.run("topic create t -c retention.ms=-1").assert_success();
+    // One record a minute from 2023-11-14 08:00 UTC.
+    let record = |n: i64| json!({ "value": "v", "timestamp": 1_699_948_800_000 + n * 60_000 });
+    setup.produce("t", (0..180).map(record));
+    for from in ["2023-11-14+09:50", "2023-11-14+9:50", "14.11.2023+09:50", "Nov+14+2023+9:50+AM"] {
+        let query = format!("from={from}");
+        assert_eq!(offsets(&setup.export("t", &query)), BTreeSet::from_iter(110..180), "{from}");
+        let total = setup.events("t", &query).pop().unwrap();
+        assert_eq!([&total["later_matches"], &total["is_exact"]], [&json!(20), &json!(true)]);
+    }
+    setup.sandbox.run("group reset g -t t --to 0 -y").assert_success();
+    let page = setup.console.get("/groups/reset?name=g&to=14.11.2023+09:50");
+    assert!(page.contains("@2023-11-14T09:50:00Z"), "{page}");
+}
+
+#[test]
+fn export_says_which_records_of_its_list_are_gone() {
+    let setup = Setup::new();
+    setup.produce("t", (0..40).map(|n| json!({ "value": format!("match {n}") })));
+    let pinned = |selection: &str| {
+        let window = setup.events("t", selection)[0]["window"].clone();
+        let [starts, ends] = ["starts", "ends"].map(|name| window[name].as_str().unwrap());
+        format!("{selection}&starts={starts}&ends={ends}")
+    };
+    let query = pinned("q=match&to=1000");
+    assert_eq!(offsets(&setup.export("t", &format!("{query}&listed=40"))).len(), 40);
+
+    setup.sandbox.run("topic trim t -o 25 -y").assert_success();
+    let file = setup.export("t", &format!("{query}&listed=40&trailer=on"));
+    assert_eq!(file.matches("\"offset\":").count(), 15);
+    assert!(file.contains("has 15 records, but the list had 40"), "{file}");
+    let path = format!("/topics/t/export?format=jsonl&{query}");
+    let (status, body) = setup.console.send("GET", &path, "");
+    assert!(status == 409 && body.contains("deleted 25 offsets"), "{body}");
+    // A new list that starts before the log lacks nothing.
+    assert_eq!(offsets(&setup.export("t", &pinned("from=5"))).len(), 15);
+
+    let empty = setup.console.get("/topics/t/export?format=exact.csv&q=absent");
+    assert_eq!(empty, "topic,partition,offset,timestamp,key,value,headers\n");
+}
+
+#[test]
+fn target_topic_decides_the_schema_of_a_copy() {
+    let setup = Setup::new();
+    setup.register("bills-value", &["due", "id"]);
+    let same_schema =
+        format!("schema register twin-value {}", setup.sandbox.path("order.avsc").display());
+    setup.sandbox.run(&same_schema).assert_success();
+    setup.register("other-value", &["total"]);
+    setup.sandbox.run("topic create bills twin other empty").assert_success();
+    setup.produce("plain", [json!({ "value": "{}" })]);
+    // The id 1 as an overlong varint, which only the stored bytes keep.
+    setup.produce("orders", [json!({ "value_b64": base64(&[0, 0, 0, 0, 1, 0x82, 0]) })]);
+    let last_value = |topic: &str| {
+        let output = setup.sandbox.run(&format!("consume {topic} -e -o -1 -J --raw"));
+        let record: Value = serde_json::from_str(&output.assert_success().stdout).unwrap();
+        let text = record["value"].as_str().map(|text| base64(text.as_bytes()));
+        text.unwrap_or_else(|| record["value_b64"].as_str().unwrap().to_owned())
+    };
+
+    let stored = last_value("orders");
+    for (target, value, expected) in [
+        ("bills", r#"{"id":3}"#, base64(&[0, 0, 0, 0, 2, 14, 6])),
+        ("bills", r#"{"id":1}"#, base64(&[0, 0, 0, 0, 2, 14, 2])),
+        ("twin", r#"{"id":1}"#, stored.clone()),
+        ("empty", r#"{"id":1}"#, stored.clone()),
+        ("orders", r#"{"id":1}"#, stored),
+    ] {
+        let reply = setup.resend(target, value);
+        assert!(reply.contains("Produced"), "{target}: {reply}");
+        assert_eq!(last_value(target), expected, "{target}: {value}");
+    }
+    let reply = setup.resend("other", r#"{"id":1}"#);
+    assert!(reply.contains("cannot encode the value"), "{reply}");
+    let reply = setup.resend("plain", r#"{"id":1}"#);
+    assert!(reply.contains("latest value of plain has no schema"), "{reply}");
+}
+
+#[test]
+fn large_number_as_a_key_presets_no_schema() {
+    let setup = Setup::new();
+    setup
+        .produce("ids", [json!({ "key_b64": base64(&(1_i64 << 24).to_be_bytes()), "value": "v" })]);
+    let page = setup.console.get("/topics/ids/produce");
+    assert!(!page.contains("id:1") && !page.contains(r#""schema" selected"#), "{page}");
+}
+
+#[test]
+fn blank_header_row_is_not_sent() {
+    let setup = Setup::new();
+    setup.sandbox.run("topic create t").assert_success();
+    let row = |name, encoding| {
+        format!(
+            "&header_name={name}&header_name_encoding={encoding}&header_value=&header_value_encoding=text"
+        )
+    };
+    let rows = [row("", "text"), row("a", "text"), row("", "hex")].concat();
+    let form = format!("topic=t&key_encoding=null&value=v&value_encoding=text{rows}");
+    assert!(setup.console.send("POST", "/produce", &form).1.contains("Produced"));
+    let record: Value = serde_json::from_str(&setup.export("t", "")).unwrap();
+    let expected = json!([{ "name": "a", "value": "" }, { "name": "", "value": "" }]);
+    assert_eq!(record["headers"], expected);
+}
+
+#[test]
+fn partial_lag_marks_the_row_of_its_group() {
+    let setup = Setup::new();
+    setup.sandbox.run("topic create t -p 2").assert_success();
+    setup.sandbox.produce("t -p 0", "a\n");
+    setup.sandbox.produce("t -p 1", "b\n");
+    for (group, scope) in [("half-1", "t:0"), ("half-2", "t:0"), ("whole", "t")] {
+        setup.sandbox.run(&format!("group reset {group} -t {scope} --to 0 -y")).assert_success();
+    }
+    let banner = r#"<p class="notice warn">the lag"#;
+    for path in ["/groups", "/topics/t/consumers"] {
+        let page = setup.console.get(path);
+        assert!(page.matches(">partial<").count() == 2 && !page.contains(banner), "{page}");
+    }
+    assert!(setup.console.get("/groups/show?name=half-1").contains(banner));
 }
 
 #[test]
