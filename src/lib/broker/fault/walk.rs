@@ -62,6 +62,15 @@ pub trait NodeView {
     fn fetch_session(&self, id: i32) -> Vec<(String, Uuid, i32)>;
     /// Returns the partitions in a share session.
     fn share_session(&self, group: &str, member: &str) -> Vec<(Uuid, i32)>;
+
+    /// Returns [`RequestPart::topic`] for a topic that is identified by its name or, if that is not
+    /// zero, by its id.
+    fn topic_label(&self, name: &str, id: Uuid) -> Arc<str> {
+        if id == Uuid::ZERO {
+            return name.into();
+        }
+        self.topic_name(id).unwrap_or_else(|| id.to_string().into())
+    }
 }
 
 /// The encoded body of a response.
@@ -183,12 +192,7 @@ impl<'a> Walk<'a> {
 
     /// Enters a topic that is identified by its name or, if that is not zero, by its id.
     pub(super) fn topic(&mut self, name: &str, id: Uuid) -> &mut Self {
-        let name = if id == Uuid::ZERO {
-            name.into()
-        } else {
-            self.node.topic_name(id).unwrap_or_else(|| id.to_string().into())
-        };
-        self.scope.topic = Some(name);
+        self.scope.topic = Some(self.node.topic_label(name, id));
         self.scope.topic_id = id;
         self
     }

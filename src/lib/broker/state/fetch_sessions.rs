@@ -297,6 +297,14 @@ impl FetchSessions {
         session.positions.keys().cloned().collect()
     }
 
+    /// Returns the topic, index and fetch offset of each partition of a session.
+    pub(crate) fn offsets(&self, id: i32) -> Vec<(TopicRef, i32, i64)> {
+        let Some(session) = self.sessions.get(&id) else { return Vec::new() };
+        let idle = session.idle.values().map(|(partition, _)| partition);
+        let all = session.partitions.values().chain(idle);
+        all.map(|it| (it.topic.clone(), it.params.partition, it.params.fetch_offset)).collect()
+    }
+
     /// Returns the request's session, unless it has ended or a later request has taken it over.
     fn session_of(&mut self, round: &IncrementalFetch) -> Option<&mut Session> {
         self.sessions.get_mut(&round.id).filter(|session| session.epoch == round.epoch)

@@ -170,8 +170,10 @@ impl Trace {
             .iter()
             .chain(&request.groups)
             .chain(&request.txn_ids)
+            .chain(request.partitions.iter().map(|partition| &partition.topic))
             .chain([&request.client_id]);
         let bytes_len = size_of::<TracedRequest>()
+            + size_of_val(&request.partitions[..])
             + names.map(|name| size_of::<String>() + name.len()).sum::<usize>();
         let mut queue = self.queue.locked();
         if queue.1 >= QUEUE_BYTES_MAX {

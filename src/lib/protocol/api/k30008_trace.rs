@@ -11,7 +11,7 @@ message! {
     /// queue.
     TraceResponse { requests: Vec<TracedRequest> => 0.., lost_count: i64 => 0.. }
     /// One client request. `result` is `OK`, the name of the first error, or `CLOSED` if the
-    /// connection ended without a response.
+    /// connection ended without a response. `acks` is empty except in a Produce.
     TracedRequest {
         time_ms: i64 => 0..,
         client_id: String => 0..,
@@ -23,5 +23,14 @@ message! {
         result: String => 0..,
         faults: Vec<i64> => 0..,
         latency_us: i64 => 0..,
+        acks: String => 0..; tag 0,
+        partitions: Vec<TracedPartition> => 0..; tag 1,
+    }
+    /// A partition of a client request. A number is negative if the request has none.
+    TracedPartition {
+        topic: String => 0..,
+        partition: i32 => 0..,
+        offset: i64 => 0..,
+        records_count: i64 => 0..,
     }
 }

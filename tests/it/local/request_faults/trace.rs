@@ -4,13 +4,14 @@ use std::io::{BufRead, BufReader, Lines};
 use std::process::{Child, ChildStderr, Stdio};
 
 use klog::internal::protocol::api::k01_fetch::FetchRequest;
+use klog::internal::protocol::api::k08_offset_commit::OffsetCommitRequest;
 use klog::internal::protocol::api::k12_heartbeat::HeartbeatRequest;
 use klog::internal::protocol::api::k15_describe_groups::DescribeGroupsRequest;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use super::{Fixture, add, hits, list_groups_fails, produce_errors};
+use super::{Fixture, add, hits, list_groups_fails, produce, produce_errors};
 use crate::support::sandbox::Sandbox;
 
 /// A running trace. It also exits when a failed test drops its pipes or its cluster.
@@ -96,6 +97,47 @@ fn lines_show_results_and_hide_routine_requests() {
             && !text.contains("secret"),
         "{text}"
     );
+}
+
+#[test]
+fn lines_show_partitions_offsets_and_acks() {
+    let fixture = Fixture::new(1);
+    let mut connection = fixture.connect(1);
+    produce_errors(&mut connection, &[1]);
+    let [json, text] = [&["--json"][..], &[]].map(|flags| Trace::attach(&fixture.sandbox, flags));
+
+    produce_errors(&mut connection, &[0, 1]);
+    let mut fetch = FetchRequest { session_epoch: 0, ..FetchRequest::default() };
+    add(&mut fetch.topics).topic_id = fixture.topic_id;
+    let partition = add(&mut fetch.topics[0].partitions);
+    partition.partition = 1;
+    partition.fetch_offset = 2;
+    partition.partition_max_bytes = 1000;
+    let session_id = connection.call(16, &fetch).session_id;
+    connection.call(9, &produce(1, &[1]));
+    // This fetch has its partition and offset only in the session.
+    connection.call(16, &FetchRequest { session_id, session_epoch: 1, ..FetchRequest::default() });
+    let mut commit = OffsetCommitRequest { group_id: "g".to_owned(), ..Default::default() };
+    for (name, offset) in [("orders", 7), ("other", 0)] {
+        let topic = add(&mut commit.topics);
+        topic.name = name.to_owned();
+        add(&mut topic.partitions).committed_offset = offset;
+    }
+    connection.call(8, &commit);
+
+    let text = text.stop().0;
+    for expected in [
+        "Produce v9 topic=orders partition=0@0+1,1@1+1 acks=all OK",
+        "Produce v9 topic=orders partition=1@2+1 acks=1 OK",
+        "Fetch v16 topic=orders partition=1@2 OK",
+        "OffsetCommit v8 group=g topic=orders,other partition=orders:0@7,other:0@0 ",
+    ] {
+        assert!(text.contains(expected), "{expected}: {text}");
+    }
+    let lines = json.fields(&["acks", "partitions"]);
+    let partitions = |records: Value| json!([{ "topic": "orders", "partition": 1, "offset": 2, "records": records }]);
+    assert_eq!(lines[1], json!(["1", partitions(json!(1))]));
+    assert_eq!(lines[2], json!([null, partitions(Value::Null)]));
 }
 
 #[test]

@@ -2,7 +2,9 @@
 
 use std::io::{self, Write};
 
-use klog::internal::cluster::{FaultSpec, RequestTrace, TraceEvent, TracedRequest};
+use klog::internal::cluster::{
+    FaultSpec, RequestTrace, TraceEvent, TracedPartition, TracedRequest,
+};
 use klog::internal::records::time::format_time;
 use klog::internal::types::visible;
 use klog::types::BrokerId;
@@ -20,6 +22,7 @@ use crate::process::signals;
 
 /// A line of text shows at most this many names of each kind.
 const NAMES_MAX: usize = 3;
+const PARTITIONS_MAX: usize = 12;
 
 #[derive(clap::Args)]
 struct TraceArgs {
@@ -43,16 +46,28 @@ struct RequestLine<'a> {
     topics: &'a [String],
     groups: &'a [String],
     txn_ids: &'a [String],
+    partitions: Vec<PartitionJson<'a>>,
+    acks: Option<&'a str>,
     result: &'a str,
     faults: &'a [i64],
     latency_ms: f64,
+}
+
+#[derive(Serialize)]
+struct PartitionJson<'a> {
+    topic: &'a str,
+    partition: i32,
+    offset: Option<i64>,
+    records: Option<i64>,
 }
 
 pub fn command() -> Subcommand {
     Subcommand::new("trace", "Stream the client requests to a local cluster", run)
         .details(
             "Prints the time, node, client id, API and version, topics or group, result and \
-             latency of each request when it completes. The first line on stderr means that all \
+             latency of each request when it completes. Partitions appear as PARTITION@OFFSET, \
+             where the request writes, reads, commits or trims. A Produce also has +RECORDS and \
+             its acks. The first line on stderr means that all \
              running nodes are traced. Record data and credentials are never shown. A slow reader \
              loses lines, which are counted on stderr. Runs until it is interrupted or the \
              cluster is removed.",
@@ -125,6 +140,8 @@ fn json_line(node: BrokerId, request: &TracedRequest) -> String {
         result,
         faults,
         latency_us,
+        acks,
+        partitions,
     } = request;
     let line = RequestLine {
         time: format_time(*time_ms),
@@ -135,6 +152,8 @@ fn json_line(node: BrokerId, request: &TracedRequest) -> String {
         topics,
         groups,
         txn_ids,
+        partitions: partitions.iter().map(PartitionJson::new).collect(),
+        acks: Some(acks.as_str()).filter(|acks| !acks.is_empty()),
         result,
         faults,
         latency_ms: *latency_us as f64 / 1000.0,
@@ -154,6 +173,8 @@ fn text_line(node: BrokerId, request: &TracedRequest) -> String {
         result,
         faults,
         latency_us,
+        acks,
+        partitions,
     } = request;
     let mut line = format!(
         "{} node={node} client={} {api} v{version}",
@@ -170,11 +191,42 @@ fn text_line(node: BrokerId, request: &TracedRequest) -> String {
         }
         line += &format!(" {label}={}", shown.join(","));
     }
+    if !partitions.is_empty() {
+        let text =
+            |partition: &TracedPartition| PartitionJson::new(partition).text(topics.len() > 1);
+        let mut shown: Vec<String> = partitions.iter().take(PARTITIONS_MAX).map(text).collect();
+        if partitions.len() > PARTITIONS_MAX {
+            shown.push("…".to_owned());
+        }
+        line += &format!(" partition={}", shown.join(","));
+    }
+    if !acks.is_empty() {
+        line += &format!(" acks={acks}");
+    }
     line += &format!(" {result} {:.1}ms", *latency_us as f64 / 1000.0);
     if !faults.is_empty() {
         line += &format!(" fault={}", list_of(faults));
     }
     line
+}
+
+impl PartitionJson<'_> {
+    fn new(traced: &TracedPartition) -> PartitionJson<'_> {
+        PartitionJson {
+            topic: &traced.topic,
+            partition: traced.partition,
+            offset: Some(traced.offset).filter(|offset| *offset >= 0),
+            records: Some(traced.records_count).filter(|count| *count >= 0),
+        }
+    }
+
+    /// Formats `[TOPIC:]PARTITION[@OFFSET][+RECORDS]`.
+    fn text(&self, names_topic: bool) -> String {
+        let topic = if names_topic { format!("{}:", word(self.topic)) } else { String::new() };
+        let offset = self.offset.map(|offset| format!("@{offset}")).unwrap_or_default();
+        let records = self.records.map(|count| format!("+{count}")).unwrap_or_default();
+        format!("{topic}{}{offset}{records}", self.partition)
+    }
 }
 
 /// Escapes a name that a client chose, so that it cannot control the terminal or forge a field.

@@ -1,6 +1,7 @@
 //! Applies the request faults of a local cluster to one request, and reports the request to traces.
 //! See `broker/fault/README.md`.
 
+mod details;
 mod waiting;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use crate::broker::state::fetch_sessions::TopicRef;
 use crate::broker::state::interceptor::{Rules, Trace};
 use crate::host::Instant;
 use crate::protocol::api::ApiKey;
+use crate::protocol::api::k00_produce::ProduceResponse;
 use crate::protocol::api::k30008_trace::TracedRequest;
 use crate::protocol::codec::{Reader, Wire as _};
 use crate::protocol::error::ErrorCode;
@@ -31,7 +33,7 @@ use crate::types::Uuid;
 
 use super::{forward, is_supported, serve};
 
-/// A trace shows at most this many topics, groups or transactional ids of a request.
+/// A trace shows at most this many topics, partitions, groups or transactional ids of a request.
 const NAMES_MAX: usize = 100;
 
 /// A request for which a fault has fired, or which a trace matches. Dropping it reports the request
@@ -57,6 +59,7 @@ pub struct Interception {
     /// `None` until there is a response.
     result: Option<ErrorCode>,
     has_records: bool,
+    produce_response: Option<ProduceResponse>,
 }
 
 impl Interception {
@@ -114,6 +117,7 @@ impl Interception {
             traces: Vec::new(),
             result: None,
             has_records: false,
+            produce_response: None,
         }))
     }
 
@@ -325,6 +329,7 @@ impl Interception {
         response.throttle(throttle_ms);
         self.result = Some(response.error_code.map_or(ErrorCode::None, ErrorCode::from));
         self.has_records = response.has_records;
+        self.keep_produce_response(&response);
         Ok(response)
     }
 
@@ -343,9 +348,10 @@ impl Interception {
     /// be empty.
     fn is_routine(&self, filter: &Filter) -> bool {
         let is_routine = match self.responder.api {
-            ApiKey::Heartbeat | ApiKey::ConsumerGroupHeartbeat | ApiKey::ShareGroupHeartbeat => {
-                filter.api.is_none()
-            }
+            ApiKey::Heartbeat
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::ShareGroupHeartbeat
+            | ApiKey::StreamsGroupHeartbeat => filter.api.is_none(),
             ApiKey::Fetch | ApiKey::ShareFetch => !self.has_records,
             _ => false,
         };
@@ -364,7 +370,7 @@ impl Interception {
 
     fn traced(&self) -> TracedRequest {
         let latency = self.received_at.elapsed();
-        TracedRequest {
+        let mut traced = TracedRequest {
             time_ms: self.cx.node.clock().wall().0 - latency.as_millis() as i64,
             client_id: format!("{:.255}", self.cx.client_id),
             api: self.responder.api.name().to_owned(),
@@ -378,7 +384,10 @@ impl Interception {
                 .to_owned(),
             faults: self.fired.iter().map(|stored| stored.id.cast_signed()).collect(),
             latency_us: latency.as_micros() as i64,
-        }
+            ..TracedRequest::default()
+        };
+        self.add_details(&mut traced);
+        traced
     }
 }
 
