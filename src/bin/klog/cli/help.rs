@@ -1,8 +1,11 @@
 //! Turns the tree of subcommands into clap's parser, with klog's help layout, and into the output
 //! of `--help-json`.
 
+use std::convert::Infallible;
+
 use clap::builder::Styles;
 use clap::{Arg, ArgAction, Command, ValueHint};
+use klog::internal::tools::admin::listeners::with_loopback_host;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -52,7 +55,7 @@ fn build_parser(root: &Subcommand, is_needed: &dyn Fn(&str) -> bool) -> Command 
             Arg::new("help-json")
                 .long("help-json")
                 .action(ArgAction::SetTrue)
-                .help("Print all subcommands and flags as JSON"),
+                .help("Print the flags of one command, or of all, as JSON"),
         )
         .args(&globals)
 }
@@ -126,6 +129,13 @@ fn apply_conventions(derived: &Arg) -> Arg {
     if !arg.get_action().takes_values() {
         return arg.value_name(None);
     }
+    let is_listen_address = value_name(derived) == Some("HOST:PORT")
+        && derived.get_long().is_some_and(|long| long == "http" || long.ends_with("listen"));
+    let arg = if is_listen_address {
+        arg.value_parser(|text: &str| Ok::<_, Infallible>(with_loopback_host(text)))
+    } else {
+        arg
+    };
     // The help text states the default in its own words.
     let arg = arg
         .hide_default_value(true)
@@ -190,8 +200,13 @@ fn format_examples(examples: &[(&str, &str)]) -> String {
     if lines.is_empty() { lines } else { format!("Examples:{lines}") }
 }
 
-/// Describes all subcommands and flags, for tools that are built on klog.
-pub fn to_json(root: &Subcommand) -> Value {
+/// Describes a command such as `klog topic create`, or all for `klog`, for tools that are built on
+/// klog.
+pub fn to_json(root: &Subcommand, command_name: &str) -> Value {
+    let command = command_name.split(' ').skip(1).try_fold(root, Subcommand::find);
+    if let Some(command) = command.filter(|_| command_name != root.name) {
+        return json!(SubcommandJson::new(command));
+    }
     let globals = global_args();
     let help = HelpJson {
         name: "klog",

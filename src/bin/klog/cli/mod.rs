@@ -7,6 +7,7 @@ mod help;
 mod links;
 mod man;
 mod normalize;
+mod patterns;
 mod synonyms;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,8 @@ use crate::context::Context;
 use crate::error::Failure;
 use crate::error::hints::HintContext;
 use crate::output::Output;
+
+const HELP_JSON: &str = "--help-json";
 
 /// Returns the tree of all subcommands.
 pub fn root() -> Subcommand {
@@ -101,13 +104,17 @@ pub fn run(args: Vec<OsString>) -> ExitCode {
 
 /// Updates `out` with the global options as soon as they are parsed.
 fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> anyhow::Result<()> {
-    if args.get(1).is_some_and(|arg| arg == "--help-json") {
-        return Ok(out.print_json(&help::to_json(root))?);
-    }
     let (args, command_name) = normalize::normalize(root, rewrite_help_subcommand(args))?;
+    if args.get(1).is_some_and(|arg| arg == HELP_JSON) {
+        return Ok(out.print_json(&help::to_json(root, &command_name))?);
+    }
     let mut parser = help::parser_of(root, &command_name);
     let matches = match parser.try_get_matches_from_mut(args) {
         Ok(matches) => matches,
+        // Only clap can tell the flag from a value or from an argument of another program.
+        Err(error) if usage_error::is_unknown_flag(&error, HELP_JSON) => {
+            return Ok(out.print_json(&help::to_json(root, &command_name))?);
+        }
         Err(error) => return usage_error::handle(&error, parser, &command_name),
     };
     let (subcommand, matches) = selected(root, &matches);
@@ -123,6 +130,7 @@ fn parse_and_run(root: &Subcommand, args: Vec<OsString>, out: &mut Output) -> an
     *out = Output { json, quiet, verbose, headers: !no_headers, dry_run, hints, ..*out };
     hints.spelling.set_typed(typed_names(subcommand, matches));
     report_lock_waits(*out);
+    patterns::warn_about_prefixes(subcommand, matches, *out);
     let ctx = Context {
         out: *out,
         connection: ConnectionArgs::from_arg_matches(matches)?.with_flags_as_properties(),

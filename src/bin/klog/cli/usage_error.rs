@@ -42,6 +42,12 @@ pub fn handle(error: &clap::Error, parser: Command, command_name: &str) -> anyho
     Err(Failure::usage(message).hint(suggestion.unwrap_or(hint)).into())
 }
 
+/// Returns whether parsing stopped at `flag`, which the command does not declare.
+pub fn is_unknown_flag(error: &clap::Error, flag: &str) -> bool {
+    error.kind() == ErrorKind::UnknownArgument
+        && error.get(ContextKind::InvalidArg).is_some_and(|arg| arg.to_string() == flag)
+}
+
 /// Returns a hint that names what was probably meant. clap compares only spellings.
 fn suggestion(error: &clap::Error, parser: &Command, command_name: &str) -> Option<String> {
     if error.kind() == ErrorKind::MissingRequiredArgument {

@@ -45,7 +45,7 @@ pub mod lag_age {
 pub mod listeners {
     pub use crate::tools::admin::listeners::{
         Listeners, check_standalone, host_of, parse_advertised_address, parse_host_port,
-        parse_listen_address, parse_voters, wildcard_host, with_default_host,
+        parse_listen_address, parse_voters, wildcard_host, with_default_host, with_loopback_host,
     };
 }
 

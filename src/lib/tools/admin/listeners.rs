@@ -90,10 +90,20 @@ impl Listeners {
     }
 }
 
-/// Validates a bind address: `HOST:PORT`, or `fd:N` for an inherited socket.
+/// Gives `:PORT` the host 127.0.0.1, so that only an explicit host opens a port to the network.
+/// Kafka's `listeners` config has the opposite rule: see [`with_default_host`].
+pub fn with_loopback_host(address: &str) -> String {
+    match address.strip_prefix(':').map(str::parse::<u16>) {
+        Some(Ok(port)) => format!("127.0.0.1:{port}"),
+        Some(Err(_)) | None => address.to_owned(),
+    }
+}
+
+/// Validates a bind address: `[HOST]:PORT`, or `fd:N` for an inherited socket.
 pub fn parse_listen_address(value: &str) -> Result<String, String> {
-    if value.starts_with("fd:") || parse_host_port(value).is_some() {
-        Ok(value.to_owned())
+    let address = with_loopback_host(value);
+    if address.starts_with("fd:") || parse_host_port(&address).is_some() {
+        Ok(address)
     } else {
         Err(format!("invalid address '{value}': expected HOST:PORT"))
     }

@@ -271,6 +271,23 @@ fn help_json_lists_subcommands_and_flags() {
 }
 
 #[test]
+fn help_json_after_a_command_prints_only_that_command() {
+    fn check(path: &[&str], parent: &serde_json::Value) {
+        for command in parent["verbs"].as_array().unwrap() {
+            let path = [path, &[command["name"].as_str().unwrap()]].concat();
+            let printed = klog(&[&path[..], &["--help-json"]].concat());
+            let printed: serde_json::Value = serde_json::from_slice(&printed).unwrap();
+            assert_eq!(&printed, command, "{path:?}");
+            check(&path, command);
+        }
+    }
+    check(&[], &serde_json::from_slice(&klog(&["--help-json"])).unwrap());
+    let create = klog(&["topic", "create", "--help-json"]);
+    assert_eq!(klog(&["--help-json", "topic", "create"]), create);
+    assert_eq!(klog(&["topic", "create", "orders", "-q", "--help-json"]), create);
+}
+
+#[test]
 fn links_man_and_completions_support_json() {
     let dir = tempfile::tempdir().unwrap();
     let json = |words: &[&str]| -> serde_json::Value {
