@@ -7,6 +7,7 @@
 use std::error::Error as _;
 use std::ffi::{CStr, c_char, c_int, c_void};
 use std::marker::PhantomData;
+use std::ops::Range;
 use std::ptr::{null, null_mut};
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -38,6 +39,8 @@ const MINOR_STATUS: c_int = 2;
 /// The bits of a major status that report an error.
 const ERROR_BITS: u32 = 0xffff_0000;
 const CONTINUE_NEEDED: u32 = 1;
+/// MIT's library reports one of these in place of 0, and describes it as "Success".
+const SUBSTITUTE_MINOR_STATUSES: Range<u32> = 100_000..200_000;
 
 static API: LazyLock<Result<Api, GssError>> = LazyLock::new(Api::load);
 
@@ -331,7 +334,7 @@ impl Api {
             return Ok(major);
         }
         // The details of a minor status are kept for each thread, and only until its next error.
-        let text = if minor == 0 {
+        let text = if minor == 0 || SUBSTITUTE_MINOR_STATUSES.contains(&minor) {
             self.status_text(major, MAJOR_STATUS)
         } else {
             self.status_text(minor, MINOR_STATUS)
