@@ -148,7 +148,7 @@ fn resumed_events_report_gaps_and_find_new_partitions() {
     events = resume(events);
     assert_eq!([events.next(), events.next()], ["gap", "3"]);
 
-    cluster.klog("topic add-partitions t --total 2 -y");
+    cluster.klog("topic grow t 2 -y");
     cluster.produce("t -p 1", 4..5);
     events = resume(events);
     assert_eq!(events.next(), "4");
