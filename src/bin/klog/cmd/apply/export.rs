@@ -99,6 +99,9 @@ fn read_schemas(
     ctx: &Context,
 ) -> anyhow::Result<()> {
     match session::registry::find(ctx, args.kinds.registry.registry.as_deref())? {
+        Some(registry) if registry.is_glue() => {
+            ctx.out.info("the schemas stay in AWS Glue, so the export has none");
+        }
         Some(registry) => {
             export::read_schemas(file, &registry, selection)?;
             warn_hidden_subjects(session, selection)?;

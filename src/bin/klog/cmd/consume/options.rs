@@ -21,6 +21,7 @@ use klog::types::TopicName;
 
 use super::args::{ConsumeArgs, Order, OutputType, ValueType};
 use super::fingerprints::LazyFingerprints;
+use super::schema_hint::SchemaHint;
 use crate::args::{patterns, unique};
 use crate::cmd::bad_records::ProblemCounts;
 use crate::context::Context;
@@ -49,6 +50,7 @@ pub struct Options {
     pub count: Option<u64>,
     pub layout: Layout,
     pub fingerprints: LazyFingerprints,
+    pub schema_hint: SchemaHint,
     pub csv_cells: CsvCells,
     pub rendering: Rendering,
     pub pipeline: Pipeline,
@@ -125,6 +127,7 @@ impl Options {
         }
         args.pipeline.find_registry(&mut pipeline, ctx)?;
         Ok(Options {
+            schema_hint: SchemaHint::new(args, &layout, &pipeline, ctx.out),
             topics,
             subscription,
             regex: args.regex,
