@@ -6,6 +6,7 @@ mod api;
 mod cli;
 mod confluent;
 mod contexts;
+mod glue;
 mod other_servers;
 mod storage;
 mod topic_policy;
