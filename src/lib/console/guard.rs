@@ -46,7 +46,7 @@ impl Guard {
         Ok(Guard {
             is_loopback,
             public_url: config.public_url.clone(),
-            read_only: config.read_only,
+            read_only: config.client.read_only,
             gate: Gate::new(address, config, is_loopback)?,
         })
     }
