@@ -48,14 +48,13 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
 /// What the console connects to, and what it allows.
 #[derive(Clone)]
 pub struct ConsoleConfig {
-    /// The client config. Its timeouts bound how long a page waits for a response.
+    /// The client config. Its timeouts bound how long a page waits for a response. If it is
+    /// read-only, the console rejects all changes, also to nodes and schemas.
     pub client: ClientConfig,
     /// The schema registry.
     pub registry: Option<RegistryClient>,
     /// The local cluster that the brokers belong to.
     pub local: Option<Home>,
-    /// Rejects all changes.
-    pub read_only: bool,
     /// Serves HTTPS instead of HTTP.
     pub tls: Option<ServerTls>,
     /// The URL under which a reverse proxy serves the console.
