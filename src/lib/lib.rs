@@ -23,6 +23,9 @@ mod records;
 #[cfg(feature = "registry")]
 mod registry;
 mod resources;
+#[cfg(feature = "console")]
+#[allow(missing_docs, reason = "only `internal` exports it")]
+mod rest;
 #[cfg(feature = "registry")]
 mod schema;
 mod security;

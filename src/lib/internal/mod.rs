@@ -601,6 +601,11 @@ pub mod protocol {
 }
 
 #[cfg(feature = "console")]
+pub mod rest {
+    pub use crate::rest::{RestConfig, RestConfigError, RestServer, parse_origin};
+}
+
+#[cfg(feature = "console")]
 pub mod records {
     pub mod csv_output {
         pub use crate::records::csv_output::CsvWriter;

@@ -197,6 +197,22 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
         ],
     ),
     (
+        "rest",
+        &[
+            "types",
+            "os",
+            "net::http_server",
+            "client",
+            "schema",
+            "records",
+            "registry",
+            "tools",
+            "tools::read",
+            "tools::admin",
+            "tools::write",
+        ],
+    ),
+    (
         "sim",
         &[
             "host",
@@ -243,6 +259,7 @@ const BINARY_MAY_IMPORT: &[&str] = &[
     "cluster",
     "cluster::containers",
     "console",
+    "rest",
 ];
 /// The modules of the binary. Each may import only those before it.
 const BINARY_ORDER: &[&str] =
@@ -278,6 +295,7 @@ const ASYNC: &[&str] = &[
     "tools::apply",
     "cluster",
     "console",
+    "rest",
     "sim",
 ];
 /// Parts of names that exist only on some systems. `.ci/macos` finds any others, but takes minutes.

@@ -22,6 +22,7 @@ mod plan;
 mod produce;
 mod profile;
 mod quota;
+mod rest;
 mod restore;
 mod schema;
 mod screen;
@@ -61,6 +62,7 @@ pub fn add_all(root: Subcommand) -> Subcommand {
             "Run brokers and keep data safe",
             [
                 serve::command(),
+                rest::command(),
                 mirror::command(),
                 backup::command(),
                 restore::command(),
