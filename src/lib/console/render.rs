@@ -83,6 +83,7 @@ pub fn html(request: &PageRequest, template: &str, mut context: Value) -> Result
         "user": request.console.user(),
         "controls_nodes": request.console.controls_nodes(),
         "writable": !config.client.read_only,
+        "registers_schemas": !config.client.read_only && config.registry.as_ref().is_some_and(|it| !it.is_glue()),
         "refresh_ms": request.console.history.period().as_millis() as u64,
         "version": env!("CARGO_PKG_VERSION"),
     });

@@ -147,7 +147,6 @@ fn run(args: ConsoleArgs, ctx: &Context) -> anyhow::Result<()> {
     let named_registry = if names_registry { registry.as_ref() } else { None };
     let config = ConsoleConfig {
         local,
-        read_only: client.read_only,
         tls,
         public_url: args.public_url.clone(),
         token,
