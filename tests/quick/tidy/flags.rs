@@ -31,6 +31,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("registry/server/", &["schema serve"]),
     ("records/input", &["produce"]),
     ("records/", &["consume"]),
+    ("rest/", &["rest"]),
     ("schema/generate/", &["produce"]),
     ("tools/admin/acls.rs", &["acl add"]),
     ("tools/admin/balance/", &["cluster balance"]),
