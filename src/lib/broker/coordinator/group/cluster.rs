@@ -19,6 +19,10 @@ pub struct ClusterView {
     pub rules: ConsumerGroupConfig,
     /// The configs of groups that have overrides.
     pub group_configs: OrdMap<GroupId, ConsumerGroupConfig>,
+    /// The config of streams groups that have no overrides.
+    pub streams_rules: StreamsGroupConfig,
+    /// The configs of streams groups that have overrides.
+    pub streams_configs: OrdMap<GroupId, StreamsGroupConfig>,
     /// Limits the topics that a regex subscription can match. `None` if authorization is disabled.
     pub authorization: Option<Authorization>,
 }
@@ -52,6 +56,43 @@ impl Default for ConsumerGroupConfig {
             session_timeout_ms: 45_000,
             heartbeat_interval_ms: 5_000,
             assignment_interval_ms: 1_000,
+        }
+    }
+}
+
+/// A group's `streams.*` configs, which apply to the streams protocol (KIP-1071).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamsGroupConfig {
+    /// `streams.session.timeout.ms`
+    pub session_timeout_ms: u64,
+    /// `streams.heartbeat.interval.ms`
+    pub heartbeat_interval_ms: u64,
+    /// `streams.assignment.interval.ms`: the minimum time between two target assignments.
+    pub assignment_interval_ms: u64,
+    /// `streams.initial.rebalance.delay.ms`: how long an empty group waits for more members.
+    pub initial_rebalance_delay_ms: u64,
+    /// `streams.num.standby.replicas`
+    pub standby_replicas: usize,
+    /// `streams.task.offset.interval.ms`: how often members report their changelog offsets.
+    pub task_offset_interval_ms: i32,
+    /// `streams.acceptable.recovery.lag`, which is only passed on to the members.
+    pub acceptable_recovery_lag: i64,
+    /// `streams.rack.aware.assignment.tags`: the client tags that every member should have.
+    pub rack_aware_tags: Vec<String>,
+}
+
+impl Default for StreamsGroupConfig {
+    /// Kafka's defaults, except for a shorter heartbeat interval and no initial rebalance delay.
+    fn default() -> StreamsGroupConfig {
+        StreamsGroupConfig {
+            session_timeout_ms: 45_000,
+            heartbeat_interval_ms: 1_000,
+            assignment_interval_ms: 1_000,
+            initial_rebalance_delay_ms: 0,
+            standby_replicas: 0,
+            task_offset_interval_ms: 60_000,
+            acceptable_recovery_lag: 10_000,
+            rack_aware_tags: Vec::new(),
         }
     }
 }
@@ -114,7 +155,23 @@ impl ClusterView {
         self.authorization.as_ref().is_none_or(allows)
     }
 
-    /// Returns the effective config of a group.
+    /// Hashes the ids and partition counts of those topics that exist, with FNV-1a.
+    pub(super) fn hash_topics<'a>(&self, names: impl Iterator<Item = &'a str>) -> i64 {
+        let mut hash = 0xcbf2_9ce4_8422_2325u64;
+        for (id, partitions_count) in names.filter_map(|name| self.topic(name)) {
+            for byte in id.to_bytes().into_iter().chain(partitions_count.to_be_bytes()) {
+                hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+            }
+        }
+        i64::from_ne_bytes(hash.to_ne_bytes())
+    }
+
+    /// Returns the effective config of a streams group.
+    pub(super) fn streams_config_of(&self, group: &str) -> &StreamsGroupConfig {
+        self.streams_configs.get(group).unwrap_or(&self.streams_rules)
+    }
+
+    /// Returns the effective config of a consumer group.
     pub(super) fn config_of(&self, group: &str) -> ConsumerGroupConfig {
         self.group_configs.get(group).copied().unwrap_or(self.rules)
     }

@@ -1,16 +1,16 @@
 //! Converts records to and from Kafka's keys and values in `__consumer_offsets`.
 //!
 //! This file converts offsets and classic groups, whose formats are in `protocol/group_records.rs`. The
-//! records of KIP-848 consumer groups are converted in `consumer/record.rs`.
+//! records of other groups are converted in `consumer/record.rs` and `streams/record.rs`.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::consumer;
 use super::event::{Generation, InstanceId, MemberId};
 use super::offsets::Committed;
 use super::record::{GroupRecord, MemberRecord, Record};
+use super::{consumer, streams};
 use crate::protocol::codec::DecodeError;
 use crate::protocol::group_records::{
     GroupMetadataKey, GroupMetadataValue, GroupRecordKey, MemberMetadata, OffsetCommitKey,
@@ -29,6 +29,7 @@ impl Record {
             | Record::Current(..) => {
                 consumer::encode(self).expect("these are the kinds that it knows")
             }
+            Record::Streams(group, record) => record.encode(group),
             Record::Group(group, record) => {
                 let key = GroupRecordKey::Group(GroupMetadataKey { group: group.to_string() });
                 (key.encode(), record.as_ref().map(|record| group_value(record).encode()))
@@ -51,7 +52,10 @@ impl Record {
     /// topic name or partition index.
     pub fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record>, DecodeError> {
         match GroupRecordKey::decode(key)? {
-            None => consumer::decode(key, value),
+            None => match consumer::decode(key, value)? {
+                None => streams::decode(key, value),
+                record => Ok(record),
+            },
             Some(GroupRecordKey::Group(key)) => {
                 let value = value.map(GroupMetadataValue::decode).transpose()?;
                 Ok(Some(Record::Group(key.group.into(), value.map(group_record))))

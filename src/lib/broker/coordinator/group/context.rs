@@ -9,6 +9,7 @@ use super::event::{
 };
 use super::history::History;
 use super::record::Record;
+use super::streams::StreamsRecord;
 use super::timers::Timers;
 use crate::types::{GroupId, limits};
 
@@ -84,7 +85,11 @@ impl StepContext<'_> {
             let epoch = match record {
                 Record::Group(_, state) => state.as_ref().map(|state| state.generation.get()),
                 Record::Consumers(_, state) => state.as_ref().map(|state| state.epoch.get()),
+                Record::Streams(_, StreamsRecord::Group(state)) => {
+                    state.as_ref().map(|state| state.epoch.get())
+                }
                 Record::Offset(..)
+                | Record::Streams(..)
                 | Record::Targets(..)
                 | Record::Consumer(..)
                 | Record::Target(..)

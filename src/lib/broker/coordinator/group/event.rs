@@ -12,6 +12,7 @@ use super::consumer::{
 };
 use super::offsets::Committed;
 use super::record::Record;
+use super::streams::{InvalidTopology, StreamsHeartbeat, StreamsHeartbeatReply};
 use crate::types::{GroupId, Tick, TopicId, TopicName, TopicPartition, WallMs};
 
 macro_rules! text {
@@ -104,6 +105,8 @@ pub struct GroupCoordinatorConfig {
     pub new_member_join_timeout_ms: u64,
     /// `group.consumer.max.size`
     pub consumers_max: usize,
+    /// `group.streams.max.size`
+    pub streams_members_max: usize,
     /// `group.consumer.assignors`, the default first.
     pub assignors: Vec<Assignor>,
     /// `group.consumer.migration.policy`
@@ -124,6 +127,7 @@ impl Default for GroupCoordinatorConfig {
             members_max: usize::MAX,
             new_member_join_timeout_ms: 300_000,
             consumers_max: usize::MAX,
+            streams_members_max: usize::MAX,
             assignors: vec![Assignor::Uniform, Assignor::Range],
             migration: MigrationPolicy { upgrades: true, downgrades: true },
             offset_metadata_len_max: 4_096,
@@ -145,6 +149,8 @@ pub enum Event {
     Leave(Ticket, GroupId, Vec<LeavingMember>),
     /// A ConsumerGroupHeartbeat request.
     ConsumerHeartbeat(Ticket, Box<ConsumerHeartbeat>),
+    /// A StreamsGroupHeartbeat request.
+    StreamsHeartbeat(Ticket, Box<StreamsHeartbeat>),
     /// The cluster metadata has changed.
     Cluster(Arc<ClusterView>),
     /// An OffsetCommit or TxnOffsetCommit request.
@@ -311,7 +317,8 @@ pub struct LeavingMember {
 pub struct CommitOffsets {
     /// The sender. A simple consumer or an admin tool has no member id and no generation.
     pub sender: MemberRef,
-    /// Whether the client understands GROUP_ID_NOT_FOUND and member epochs (from version 9).
+    /// Whether the client understands GROUP_ID_NOT_FOUND and member epochs (from version 9, or
+    /// version 6 of TxnOffsetCommit).
     pub knows_missing_groups: bool,
     /// The requested retention time (up to version 4).
     pub retention_ms: Option<u64>,
@@ -373,7 +380,13 @@ pub enum GroupError {
     /// The offset metadata exceeds `offset.metadata.max.bytes`.
     #[error("the offset metadata is too large")]
     MetadataTooLarge,
-    /// A ConsumerGroupHeartbeat request is invalid.
+    /// The group has another type, and cannot be converted.
+    #[error("the group id belongs to a group of another protocol")]
+    OtherGroupType,
+    /// The topology of a StreamsGroupHeartbeat request can never run.
+    #[error("{0}")]
+    InvalidTopology(InvalidTopology),
+    /// A ConsumerGroupHeartbeat or StreamsGroupHeartbeat request is invalid.
     #[error("{0}")]
     InvalidHeartbeat(InvalidHeartbeat),
     /// A heartbeat has the wrong member epoch.
@@ -444,6 +457,8 @@ pub enum Reply {
     Leave(Result<Vec<Result<(), GroupError>>, GroupError>),
     /// To [`Event::ConsumerHeartbeat`].
     ConsumerHeartbeat(Result<ConsumerHeartbeatReply, GroupError>),
+    /// To [`Event::StreamsHeartbeat`].
+    StreamsHeartbeat(Result<Box<StreamsHeartbeatReply>, GroupError>),
     /// To [`Event::Commit`], with one result per offset.
     Commit(Result<Vec<Result<(), GroupError>>, GroupError>),
     /// To [`Event::EndTransaction`].
@@ -515,6 +530,8 @@ pub enum GroupState {
     CompletingRebalance,
     /// Every member has its assignment.
     Stable,
+    /// The topics of a streams group are missing or wrongly partitioned.
+    NotReady,
     /// A new target assignment is pending.
     Assigning,
     /// Members are converging on the target assignment.
@@ -531,9 +548,32 @@ impl GroupState {
             GroupState::PreparingRebalance => "PreparingRebalance",
             GroupState::CompletingRebalance => "CompletingRebalance",
             GroupState::Stable => "Stable",
+            GroupState::NotReady => "NotReady",
             GroupState::Assigning => "Assigning",
             GroupState::Reconciling => "Reconciling",
             GroupState::Dead => "Dead",
+        }
+    }
+}
+
+/// The protocol by which a group is managed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GroupType {
+    /// One of the members computes the assignment.
+    Classic,
+    /// The coordinator assigns partitions (KIP-848).
+    Consumer,
+    /// The coordinator assigns tasks (KIP-1071).
+    Streams,
+}
+
+impl GroupType {
+    /// Returns Kafka's name for the type.
+    pub fn name(self) -> &'static str {
+        match self {
+            GroupType::Classic => "classic",
+            GroupType::Consumer => "consumer",
+            GroupType::Streams => "streams",
         }
     }
 }
@@ -543,8 +583,8 @@ impl GroupState {
 pub struct GroupListing {
     /// The group id.
     pub group: GroupId,
-    /// Whether the group type is `consumer` (KIP-848) rather than `classic`.
-    pub is_assigned_to: bool,
+    /// The group's type.
+    pub group_type: GroupType,
     /// The protocol type. Empty for a group that only stores offsets.
     pub protocol_type: Arc<str>,
     /// The group's state.

@@ -11,15 +11,17 @@ use super::consumer::{ConsumerGroupDescription, ConsumerHeartbeat};
 use super::context::StepContext;
 use super::event::{
     AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, Effect, EndTransaction, Event,
-    Generation, GroupCoordinatorConfig, GroupError, GroupListing, Join, LeavingMember, MemberId,
-    MemberRef, Now, Reply, Sync, Ticket,
+    Generation, GroupCoordinatorConfig, GroupError, GroupListing, GroupType, Join, LeavingMember,
+    MemberId, MemberRef, Now, Reply, Sync, Ticket,
 };
 use super::history::{History, Rebalances};
 use super::join::reject_join;
 use super::offsets::Committed;
 use super::record::Record;
 use super::state::{Group, Phase};
+use super::streams::{StreamsHeartbeat, StreamsRecord};
 use super::timers::{Timer, Timers};
+use crate::protocol::api::k89_streams_group_describe::ResponseGroup;
 use crate::types::{GroupId, PartitionIndex, Tick, TopicId, TopicName, TopicPartition, WallMs};
 
 /// The groups of one coordinator, which serves one partition of `__consumer_offsets`.
@@ -61,9 +63,16 @@ impl Groups {
     pub fn replay(&mut self, record: Record, written: WallMs) {
         match record {
             Record::Group(id, Some(record)) => self.get_or_create(id).restore(record),
-            // This tombstone marks the upgrade to a consumer group, not a deletion.
-            Record::Group(id, None)
-                if self.groups.get(&id).is_some_and(|group| group.consumers.is_some()) => {}
+            // These tombstones mark the conversion to another type of group, not a deletion.
+            Record::Group(id, None) if self.group_type(&id) != GroupType::Classic => {}
+            Record::Consumers(id, None) if self.group_type(&id) == GroupType::Streams => {}
+            Record::Streams(id, record)
+                if record.is_tombstone() && self.group_type(&id) != GroupType::Streams => {}
+            Record::Streams(id, StreamsRecord::Group(None)) => self.remove_group(&id),
+            Record::Streams(id, record) => {
+                self.follows_cluster = true;
+                self.get_or_create(id).replay_streams(record, written);
+            }
             Record::Group(id, None) | Record::Consumers(id, None) => self.remove_group(&id),
             Record::Offset(..) => {
                 let append = self.appends.allocate_id();
@@ -113,7 +122,8 @@ impl Groups {
         self.cluster = cluster;
         let (groups, mut cx) = self.split(now, out);
         for group in groups.values_mut() {
-            group.finish_consumer_replay(&mut cx);
+            group.finish_streams_replay(&cx);
+            group.finish_membership_replay(&mut cx);
             // The log does not record which topics existed at the assignment, so treat every
             // unassigned topic as missing.
             group.watch_topics(|_| true);
@@ -143,6 +153,9 @@ impl Groups {
             }
             Event::ConsumerHeartbeat(ticket, heartbeat_request) => {
                 self.consumer_heartbeat(now, ticket, *heartbeat_request, out)
+            }
+            Event::StreamsHeartbeat(ticket, heartbeat) => {
+                self.streams_heartbeat(now, ticket, *heartbeat, out)
             }
             Event::Cluster(cluster) => self.update_cluster(now, cluster, out),
             Event::Commit(ticket, commit) => self.commit(now, ticket, commit, out),
@@ -228,15 +241,21 @@ impl Groups {
         topics
     }
 
-    /// Describes a classic group. Returns `None` for a missing group or a consumer group.
+    /// Describes a classic group. Returns `None` for a missing group or another type.
     pub fn describe(&self, group: &str) -> Option<ClassicGroupDescription> {
-        self.groups.get(group).filter(|group| group.consumers.is_none()).map(Group::describe)
+        self.groups.get(group).filter(|group| group.membership().is_none()).map(Group::describe)
     }
 
-    /// Describes a consumer group. Returns `None` for a missing group or a classic group.
+    /// Describes a consumer group. Returns `None` for a missing group or another type.
     pub fn describe_consumers(&self, group: &str) -> Option<ConsumerGroupDescription> {
         let consumers = self.groups.get(group)?.consumers.as_ref()?;
         Some(consumers.describe(&self.config.assignors, &self.cluster))
+    }
+
+    /// Describes a streams group. Returns `None` for a missing group or another type.
+    pub fn describe_streams(&self, group: &str) -> Option<ResponseGroup> {
+        let group = self.groups.get(group)?;
+        Some(group.streams.as_ref()?.describe(&group.id, group.state()))
     }
 
     /// Returns the generation of a classic group.
@@ -249,17 +268,16 @@ impl Groups {
         self.history.of(group)
     }
 
-    /// Validates an offset fetch. A member of a consumer group must use its current epoch.
+    /// Validates an offset fetch. A member of a consumer or streams group must use its current epoch.
     pub fn may_fetch(&self, member_ref: &MemberRef) -> Result<(), GroupError> {
-        let consumers =
-            self.groups.get(&member_ref.group).and_then(|group| group.consumers.as_ref());
-        consumers.map_or(Ok(()), |consumers| {
-            consumers.check_fetch(member_ref.member.as_ref(), member_ref.generation)
+        let membership = self.groups.get(&member_ref.group).and_then(Group::membership);
+        membership.map_or(Ok(()), |membership| {
+            membership.check_fetch(member_ref.member.as_ref(), member_ref.generation)
         })
     }
 
     /// Whether the coordinator needs [`Event::Cluster`] after every metadata change, which is so
-    /// once it has seen a consumer group.
+    /// once it has seen a consumer group or a streams group.
     pub fn follows_cluster(&self) -> bool {
         self.follows_cluster
     }
@@ -270,7 +288,10 @@ impl Groups {
             self.groups.get(&member_ref.group).is_some_and(|group| !group.missing_topics.is_empty())
         };
         self.follows_cluster
-            || matches!(event, Event::ConsumerHeartbeat(..) | Event::Join(..))
+            || matches!(
+                event,
+                Event::ConsumerHeartbeat(..) | Event::StreamsHeartbeat(..) | Event::Join(..)
+            )
             || matches!(event, Event::Heartbeat(_, member_ref) if awaits_topic(member_ref))
     }
 
@@ -283,14 +304,19 @@ impl Groups {
     pub fn list(&self) -> impl Iterator<Item = GroupListing> {
         self.groups.values().map(|group| GroupListing {
             group: group.id.clone(),
-            is_assigned_to: group.consumers.is_some(),
+            group_type: self.group_type(&group.id),
             protocol_type: group.protocol_type.clone().unwrap_or_default(),
             state: group.state(),
             members_count: group
-                .consumers
-                .as_ref()
-                .map_or(group.members.count(), |consumers| consumers.count()),
+                .membership()
+                .map_or(group.members.count(), |membership| membership.count()),
         })
+    }
+
+    /// Returns the type of a group. A missing group counts as classic.
+    fn group_type(&self, id: &str) -> GroupType {
+        let membership = self.groups.get(id).and_then(Group::membership);
+        membership.map_or(GroupType::Classic, |membership| membership.group_type())
     }
 
     /// Borrows the groups and the step context separately.
@@ -440,6 +466,21 @@ impl Groups {
         }
     }
 
+    fn streams_heartbeat(
+        &mut self,
+        now: Now,
+        ticket: Ticket,
+        heartbeat: StreamsHeartbeat,
+        out: &mut Vec<Effect>,
+    ) {
+        let id = GroupId::from(heartbeat.request.group_id.as_str());
+        self.follows_cluster = true;
+        let (groups, mut cx) = self.split(now, out);
+        let group = groups.entry(id.clone()).or_insert_with(|| Group::new(id.clone()));
+        group.streams_heartbeat(&mut cx, ticket, heartbeat);
+        self.remove_if_unused(&id);
+    }
+
     /// Replaces the cluster metadata, and lets every group react to the changes.
     fn update_cluster(&mut self, now: Now, cluster: Arc<ClusterView>, out: &mut Vec<Effect>) {
         let acls_changed = self.cluster.authorization != cluster.authorization;
@@ -448,6 +489,7 @@ impl Groups {
         let (groups, mut cx) = self.split(now, out);
         for group in groups.values_mut() {
             group.cluster_changed(&mut cx, &before, &changed, acls_changed);
+            group.follow_streams_inputs(&mut cx);
         }
     }
 
@@ -605,7 +647,9 @@ impl Groups {
     /// is already ahead of them.
     fn apply_record(&mut self, record: Record, append: AppendId) {
         match record {
-            Record::Group(id, None) | Record::Consumers(id, None) => {
+            Record::Group(id, None)
+            | Record::Consumers(id, None)
+            | Record::Streams(id, StreamsRecord::Group(None)) => {
                 // A migration between protocols also writes such a tombstone, but the group
                 // remains.
                 if self.groups.get(&id).is_some_and(|group| group.phase == Phase::Dead) {
@@ -617,7 +661,8 @@ impl Groups {
             | Record::Consumer(..)
             | Record::Targets(..)
             | Record::Target(..)
-            | Record::Current(..) => (),
+            | Record::Current(..)
+            | Record::Streams(..) => (),
             Record::Offset(id, at, Some(committed)) => {
                 let group = self.get_or_create(id);
                 group.offsets.set(&at, Some(committed), append);
@@ -699,7 +744,7 @@ impl Groups {
         let error = GroupError::NotCommitted(cause);
         for record in &failed.records {
             let Some(group) = self.groups.get_mut(record.group()) else { continue };
-            if matches!(record, Record::Group(_, None) | Record::Consumers(_, None)) {
+            if record.ends_group() {
                 group.revive();
             }
             group.mark_unwritten(record);
@@ -759,6 +804,7 @@ impl Reply {
             Reply::Heartbeat(_) => Reply::Heartbeat(Err(error)),
             Reply::Leave(_) => Reply::Leave(Err(error)),
             Reply::ConsumerHeartbeat(_) => Reply::ConsumerHeartbeat(Err(error)),
+            Reply::StreamsHeartbeat(_) => Reply::StreamsHeartbeat(Err(error)),
             Reply::Commit(_) => Reply::Commit(Err(error)),
             Reply::EndTransaction(_) => Reply::EndTransaction(Err(error)),
             Reply::Delete(_) => Reply::Delete(Err(error)),

@@ -47,6 +47,11 @@ impl Group {
             reject_join(cx, ticket, join.member, GroupError::Dead);
             return;
         }
+        self.downgrade_if_empty(cx);
+        if self.streams.is_some() {
+            reject_join(cx, ticket, None, GroupError::InconsistentProtocol);
+            return;
+        }
         // A classic member is joining a KIP-848 consumer group.
         if self.consumers.is_some() {
             self.join_consumers(cx, ticket, join);
@@ -278,7 +283,7 @@ impl Group {
     /// next. Otherwise a thousand restarts would write it a thousand times.
     fn write_rejoins(&mut self, cx: &mut StepContext<'_>, rejoins: Vec<StaticRejoin>) {
         // A rebalance or an upgrade that started in the meantime writes all members anyway.
-        if rejoins.is_empty() || self.phase != Phase::Stable || self.consumers.is_some() {
+        if rejoins.is_empty() || self.phase != Phase::Stable || self.membership().is_some() {
             return;
         }
         self.queued_rejoins = Some(Vec::new());

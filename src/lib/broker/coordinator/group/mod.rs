@@ -16,6 +16,8 @@
 //! | Empty | Dead | The group is deleted or expires. It is removed once its tombstone is committed |
 //!
 //! In a *consumer* group (KIP-848), the coordinator computes the assignment. See `consumer/`.
+//! In a *streams* group (KIP-1071), it assigns the tasks of a topology. See `streams/`. What the two
+//! have in common is in `membership/`.
 
 mod cluster;
 mod event;
@@ -31,6 +33,8 @@ mod rebalance;
 mod sync;
 
 mod consumer;
+mod membership;
+mod streams;
 
 mod appends;
 mod codec;
@@ -47,18 +51,22 @@ mod script;
 #[cfg(test)]
 mod tests;
 
-pub use cluster::{Authorization, ClusterView, ConsumerGroupConfig, TopicIdPartition};
+pub use cluster::{
+    Authorization, ClusterView, ConsumerGroupConfig, StreamsGroupConfig, TopicIdPartition,
+};
 pub use consumer::{
     Assignor, ConsumerDescription, ConsumerGroupDescription, ConsumerHeartbeat,
-    ConsumerHeartbeatReply, HeartbeatKind, MigrationPolicy,
+    ConsumerHeartbeatReply, MigrationPolicy,
 };
 pub use event::{
     AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, DescribedMember, Effect,
     EndTransaction, Event, Expulsion, Generation, GroupCoordinatorConfig, GroupError, GroupListing,
-    GroupState, InstanceId, Join, JoinRejection, JoinReply, LeavingMember, MemberId, MemberRef,
-    Now, OffsetToCommit, Protocol, Reply, Sync, Ticket,
+    GroupState, GroupType, InstanceId, Join, JoinRejection, JoinReply, LeavingMember, MemberId,
+    MemberRef, Now, OffsetToCommit, Protocol, Reply, Sync, Ticket,
 };
 pub use groups::Groups;
 pub use history::Rebalances;
+pub use membership::HeartbeatKind;
 pub use offsets::Committed;
 pub use record::{GroupRecord, Record};
+pub use streams::{StreamsHeartbeat, StreamsHeartbeatReply, StreamsStatus};

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::appends::Completion;
-use super::consumer::RecordKey;
 use super::context::StepContext;
 use super::event::{
     AppendFailure, AppendId, CommitOffsets, GroupError, OffsetToCommit, Reply, Ticket,
 };
+use super::membership::RecordKey;
 use super::record::Record;
 use super::staged::StagedOffsets;
 use super::state::{Group, Phase};
@@ -227,8 +227,8 @@ impl Group {
         if commit.sender.is_operator() {
             return Ok(());
         }
-        match &self.consumers {
-            Some(consumers) => consumers.check_commit(commit),
+        match self.membership() {
+            Some(membership) => membership.check_commit(commit),
             None => self.check_classic_commit(commit),
         }
     }
@@ -268,7 +268,7 @@ impl Group {
         let rejection = match self.phase {
             Phase::Dead => Some(GroupError::Dead),
             Phase::Preparing { .. } | Phase::Completing | Phase::Stable
-                if !self.has_consumer_protocol_type() =>
+                if !self.knows_subscriptions() =>
             {
                 Some(GroupError::NonEmptyGroup)
             }
@@ -368,11 +368,16 @@ impl Group {
         records
     }
 
+    /// Whether the coordinator can tell which topics the members read.
+    fn knows_subscriptions(&self) -> bool {
+        self.has_consumer_protocol_type() || self.streams.is_some()
+    }
+
     /// Whether a member may be consuming the topic, so that its offsets must be kept.
     fn protects(&self, topic: &str) -> bool {
-        self.consumers.as_ref().map_or_else(
+        self.membership().map_or_else(
             || self.subscribed.protects(topic),
-            |consumers| consumers.subscribes_to(topic),
+            |membership| membership.subscribes_to(topic),
         )
     }
 
@@ -392,7 +397,7 @@ impl Group {
             }
             // An active group that does not subscribe to this topic.
             (Some(_), Phase::Stable)
-                if self.has_consumer_protocol_type() && !self.protects(topic.as_str()) =>
+                if self.knows_subscriptions() && !self.protects(topic.as_str()) =>
             {
                 committed.committed_at
             }
@@ -413,10 +418,11 @@ impl Group {
     fn mark_dead(&mut self) -> Vec<Record> {
         assert!(self.phase == Phase::Empty, "only an empty group is deleted");
         self.phase = Phase::Dead;
+        let group_type = self.membership().map(|membership| membership.group_type());
         let has_classic_record =
-            self.consumers.is_none() || self.unwritten.contains(&RecordKey::ClassicTombstone);
-        if self.consumers.is_some() {
-            self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
+            group_type.is_none() || self.unwritten.contains(&RecordKey::CLASSIC);
+        if let Some(group_type) = group_type {
+            self.unwritten.extend(RecordKey::of_empty(group_type));
         }
         let mut records = self.take_tombstones();
         if has_classic_record {

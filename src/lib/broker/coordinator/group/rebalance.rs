@@ -213,8 +213,8 @@ impl Group {
     /// Handles the timer of a member or a pending member id. Expires it, unless its deadline has
     /// moved or it has a parked request.
     pub(super) fn on_member_timeout(&mut self, cx: &mut StepContext<'_>, id: &MemberId) {
-        if self.consumers.is_some() {
-            self.on_consumer_session_timeout(cx, id);
+        if self.membership().is_some() {
+            self.on_session_timeout(cx, id);
             return;
         }
         if let Some(pending) = self.pending_members.get_mut(id) {

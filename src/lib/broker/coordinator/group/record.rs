@@ -6,9 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::cluster::TopicIdPartition;
-use super::consumer::{ConsumerGroupRecord, ConsumerRecord, CurrentRecord, TargetsRecord};
+use super::consumer::{ConsumerGroupRecord, ConsumerRecord, CurrentRecord};
 use super::event::{Generation, InstanceId, MemberId};
+use super::membership::TargetsRecord;
 use super::offsets::Committed;
+use super::streams::StreamsRecord;
 use crate::types::{GroupId, TopicPartition, WallMs};
 
 /// One record of `__consumer_offsets`. A value of `None` is a tombstone.
@@ -29,6 +31,8 @@ pub enum Record {
     Target(GroupId, MemberId, Option<BTreeSet<TopicIdPartition>>),
     /// A member's current assignment.
     Current(GroupId, MemberId, Option<CurrentRecord>),
+    /// A record of a streams group.
+    Streams(GroupId, StreamsRecord),
 }
 
 impl Record {
@@ -38,11 +42,21 @@ impl Record {
             Record::Group(group, _) | Record::Consumers(group, _) | Record::Targets(group, _) => {
                 group
             }
-            Record::Offset(group, _, _) => group,
+            Record::Offset(group, _, _) | Record::Streams(group, _) => group,
             Record::Consumer(group, _, _)
             | Record::Target(group, _, _)
             | Record::Current(group, _, _) => group,
         }
+    }
+
+    /// Whether this is the tombstone that deletes a group, or ends its time as this type of group.
+    pub(super) fn ends_group(&self) -> bool {
+        matches!(
+            self,
+            Record::Group(_, None)
+                | Record::Consumers(_, None)
+                | Record::Streams(_, StreamsRecord::Group(None))
+        )
     }
 }
 

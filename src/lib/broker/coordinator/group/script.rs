@@ -15,6 +15,12 @@
 //! stable GROUP TOPIC:PARTITION …                print whether these have pending transactional offsets
 //! beat A GROUP ID EPOCH [topics=T,…] [regex=] [holds=T:P,…|-] [rebalance=MS] [instance=] [assignor=] [user=]
 //!                                               ConsumerGroupHeartbeat; epoch 0 defaults `holds` and `rebalance`
+//! stream A GROUP ID EPOCH [topology=] [version=] [holds=TASK,…|-] [disk=TASK,…] [process=] [instance=]
+//!        [host=] [seen=MAP] [tag=] [shutdown=yes]  StreamsGroupHeartbeat; see `streams/script.rs`
+//! streams [standbys=N] [delay=MS] [interval=MS] [tag=]   set the config of streams groups
+//! tasks GROUP                                   describe a streams group
+//! records on|off                                print the records of streams groups, or not
+//! compact                                       keep only the last value of each key in the log
 //! topics NAME:COUNT … [may=USER/TOPIC,…]        set the topics and the Describe ACLs; no `may` disables authorization
 //! hangup A …                                    disconnect the senders of these requests
 //! delete A GROUP                                delete a group
@@ -28,7 +34,7 @@
 //! describe GROUP · list · offsets GROUP · restart · deadline
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -50,7 +56,7 @@ pub(super) fn run(script: &str) -> String {
     })
 }
 
-struct Words<'a>(Vec<&'a str>, BTreeMap<&'a str, &'a str>);
+pub(super) struct Words<'a>(Vec<&'a str>, BTreeMap<&'a str, &'a str>);
 
 impl<'a> Words<'a> {
     fn of(line: &'a str) -> Words<'a> {
@@ -59,16 +65,16 @@ impl<'a> Words<'a> {
         let (named, plain): (Vec<&str>, Vec<&str>) = line.split_whitespace().partition(is_named);
         Words(plain, named.into_iter().filter_map(|w| w.split_once('=')).collect())
     }
-    fn at(&self, n: usize) -> &'a str {
+    pub(super) fn at(&self, n: usize) -> &'a str {
         self.0.get(n).copied().unwrap_or_default()
     }
-    fn text(&self, key: &str, default: &'a str) -> &'a str {
+    pub(super) fn text(&self, key: &str, default: &'a str) -> &'a str {
         self.1.get(key).copied().unwrap_or(default)
     }
-    fn number(&self, key: &str, default: i64) -> i64 {
+    pub(super) fn number(&self, key: &str, default: i64) -> i64 {
         self.1.get(key).map_or(default, |n| n.parse().unwrap_or_else(|_| panic!("{key}={n}")))
     }
-    fn maybe(&self, key: &str) -> Option<&'a str> {
+    pub(super) fn maybe(&self, key: &str) -> Option<&'a str> {
         self.1.get(key).copied()
     }
 }
@@ -91,6 +97,7 @@ struct Harness {
     /// The transaction that the last command referred to.
     transaction: Option<EndTransaction>,
     delays_appends: bool,
+    prints_streams_records: bool,
     names: Vec<String>,
     id_counter: u32,
     output: String,
@@ -110,6 +117,7 @@ impl Harness {
             waiting: vec![],
             transaction: None,
             delays_appends: false,
+            prints_streams_records: false,
             names: vec![],
             id_counter: 0,
             output: String::new(),
@@ -126,6 +134,7 @@ impl Harness {
                     members_max: words.number("max", 1000) as usize,
                     offsets_retention_ms: words.number("retention", 604_800_000) as u64,
                     consumers_max: words.number("consumers", 1000) as usize,
+                    streams_members_max: words.number("consumers", 1000) as usize,
                     migration: match words.text("policy", "bidirectional") {
                         "disabled" => MigrationPolicy { upgrades: false, downgrades: false },
                         _ => MigrationPolicy { upgrades: true, downgrades: true },
@@ -218,8 +227,26 @@ impl Harness {
                 let heartbeat_request = self.heartbeat_request(group, &words);
                 self.step(Event::ConsumerHeartbeat(ticket, Box::new(heartbeat_request)));
             }
+            "stream" => {
+                let ticket = self.ticket(words.at(1));
+                let heartbeat = streams::script::heartbeat(&words);
+                self.step(Event::StreamsHeartbeat(ticket, Box::new(heartbeat)));
+            }
+            "streams" => {
+                Arc::make_mut(&mut self.cluster).streams_rules = StreamsGroupConfig {
+                    standby_replicas: words.number("standbys", 0) as usize,
+                    initial_rebalance_delay_ms: words.number("delay", 0) as u64,
+                    assignment_interval_ms: words.number("interval", 0) as u64,
+                    rack_aware_tags: words.maybe("tag").map(str::to_owned).into_iter().collect(),
+                    ..StreamsGroupConfig::default()
+                };
+                self.step(Event::Cluster(self.cluster.clone()));
+            }
+            "records" => self.prints_streams_records = words.at(1) == "on",
+            "compact" => self.compact(),
             "topics" => {
                 let mut cluster = ClusterView::default();
+                cluster.streams_rules = self.cluster.streams_rules.clone();
                 for (name, count) in words.0.iter().skip(1).filter_map(|one| one.split_once(':')) {
                     // A trailing `'` gives the topic a new id, as if it had been recreated.
                     let id = topic_id(name);
@@ -333,6 +360,10 @@ impl Harness {
                     );
                 }
             }
+            "tasks" => match self.groups.describe_streams(words.at(1)) {
+                Some(group) => self.output.push_str(&streams::script::description_text(&group)),
+                None => self.output.push_str("no such group\n"),
+            },
             "list" => {
                 for one in self.groups.list() {
                     let _ = writeln!(
@@ -414,6 +445,19 @@ impl Harness {
                 return;
             }
             self.step(Event::TimePassed);
+        }
+    }
+
+    /// Drops tombstones and overwritten records from a log without transactions.
+    fn compact(&mut self) {
+        let mut keys = BTreeSet::new();
+        for logged in std::mem::take(&mut self.log).into_iter().rev() {
+            let Logged::Plain(record, _) = &logged else { panic!("a transaction") };
+            let (key, value) = record.encode();
+            let is_last = keys.insert(key);
+            if is_last && value.is_some() {
+                self.log.insert(0, logged);
+            }
         }
     }
 
@@ -541,6 +585,15 @@ impl Harness {
 
     fn print_record(&mut self, record: &Record) {
         let _ = match record {
+            Record::Streams(group, value) => {
+                let (key, bytes) = record.encode();
+                let decoded = Record::decode(&key, bytes.as_ref()).expect("it decodes");
+                assert_eq!(decoded.map(|it| it.encode()), Some((key, bytes)));
+                if !self.prints_streams_records {
+                    return;
+                }
+                writeln!(self.output, "record: {group} {}", streams::script::record_text(value))
+            }
             Record::Consumers(group, value) => writeln!(
                 self.output,
                 "record: {group} epoch {:?}",
@@ -649,7 +702,10 @@ fn reply_text(reply: Reply) -> String {
             });
             format!("{} {epoch} next {}{has}", beaten.member, beaten.interval_ms)
         }
-        Reply::ConsumerHeartbeat(Err(error)) => format!("{error:?}"),
+        Reply::StreamsHeartbeat(Ok(reply)) => streams::script::reply_text(&reply),
+        Reply::ConsumerHeartbeat(Err(error)) | Reply::StreamsHeartbeat(Err(error)) => {
+            format!("{error:?}")
+        }
         Reply::Leave(result) | Reply::Commit(result) | Reply::DeleteOffsets(result) => {
             result.map_or_else(|e| format!("{e:?}"), each)
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::consumer::{ConsumerGroup, RecordKey};
+use super::consumer::ConsumerGroup;
 use super::context::StepContext;
 use super::event::{
     ClassicGroupDescription, Generation, GroupError, GroupState, InstanceId, MemberId, MemberRef,
@@ -14,8 +14,10 @@ use super::event::{
 };
 use super::join::StaticRejoin;
 use super::members::{Member, Members};
+use super::membership::RecordKey;
 use super::offsets::Offsets;
 use super::record::{GroupRecord, Record};
+use super::streams::StreamsGroup;
 use super::subscription::Subscribed;
 use super::timers::Timer;
 use crate::types::{GroupId, Tick, WallMs};
@@ -53,7 +55,7 @@ pub(super) struct PendingMember {
     pub(super) timer: Option<Tick>,
 }
 
-/// A group of either type.
+/// A group of any type.
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) id: GroupId,
@@ -83,6 +85,8 @@ pub(super) struct Group {
     /// Set for a consumer group (KIP-848), and holds its members. `phase` then only tells whether
     /// it is empty, stable or dead.
     pub(super) consumers: Option<Box<ConsumerGroup>>,
+    /// The same for a streams group (KIP-1071). At most one of the two is set.
+    pub(super) streams: Option<Box<StreamsGroup>>,
     /// The keys whose latest records are not in the log yet and must be written. They survive a
     /// migration between protocols.
     pub(super) unwritten: BTreeSet<RecordKey>,
@@ -113,6 +117,7 @@ impl Group {
             sync_timer: None,
             offsets: Offsets::default(),
             consumers: None,
+            streams: None,
             unwritten: BTreeSet::new(),
             rewrite_timer: None,
             is_written: false,
@@ -167,9 +172,9 @@ impl Group {
     /// Returns the state as Kafka reports it.
     pub(super) fn state(&self) -> GroupState {
         if self.phase != Phase::Dead
-            && let Some(consumers) = &self.consumers
+            && let Some(membership) = self.membership()
         {
-            return consumers.state();
+            return membership.state();
         }
         match self.phase {
             Phase::Empty => GroupState::Empty,

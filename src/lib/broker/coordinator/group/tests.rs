@@ -79,7 +79,7 @@ impl Harness {
                     harness.step(|ticket| Event::Delete(ticket, "g".into()));
                 }
             }
-            GroupState::Assigning | GroupState::Reconciling => {
+            GroupState::NotReady | GroupState::Assigning | GroupState::Reconciling => {
                 unreachable!("no classic group is ever in these")
             }
             GroupState::PreparingRebalance

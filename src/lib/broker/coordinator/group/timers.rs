@@ -14,9 +14,9 @@ pub(super) enum Timer {
     Sync,
     /// A member's session timeout, or the expiry of a pending member id.
     Member(MemberId),
-    /// The rebalance timeout of a member of a consumer group.
+    /// The rebalance timeout of a member of a consumer group or a streams group.
     Rebalance(MemberId),
-    /// The end of a consumer group's assignment interval.
+    /// The end of the assignment interval, or of a streams group's initial delay.
     Assign,
     /// The retry of records that failed to be written.
     Rewrite,

@@ -8,24 +8,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::super::appends::Completion;
 use super::super::cluster::{ClusterView, TopicIdPartition};
 use super::super::context::StepContext;
 use super::super::event::{
-    Generation, GroupError, Join, JoinReply, LeavingMember, MemberId, MemberRef, Protocol, Reply,
-    Sync, SyncReply, Ticket,
+    Generation, GroupError, GroupType, Join, JoinReply, LeavingMember, MemberId, MemberRef,
+    Protocol, Reply, Sync, SyncReply, Ticket,
 };
 use super::super::join::reject_join;
-use super::super::members::{Member, Members};
+use super::super::members::Member;
+use super::super::membership::{
+    AnyMembership as _, MemberLookup, Part, RecordKey, State, member_tombstones,
+};
 use super::super::record::Record;
 use super::super::state::{CONSUMER, Group, Phase};
-use super::super::subscription::Subscribed;
 use super::super::timers::Timer;
 use super::assign::Assignor;
-use super::heartbeat::MemberLookup;
-use super::member::{Consumer, OwnedPartitions, State};
 use super::record::{ClassicRecord, ConsumerRecord};
-use super::{ConsumerGroup, RecordKey, member_tombstones, session_timeout_ms};
+use super::{Consumer, ConsumerGroup, Consumers};
 use crate::protocol::consumer_protocol::{
     Subscription, decode_assignment, encode_assignment, has_user_data,
 };
@@ -77,13 +76,11 @@ impl Group {
             records.extend(consumers.records_for(&self.id, &consumers.all_keys(), cx.now.wall));
         }
         let id = self.id.clone();
-        let offsets = std::mem::take(&mut self.offsets);
         for member in consumers.members.values_mut() {
-            let within_ms = session_timeout_ms(&id, member, cx);
-            member.expect_heartbeat(&id, cx, within_ms);
+            member.expect_heartbeat(&id, cx);
         }
-        self.reset_protocol_state(Some(consumers));
-        self.offsets = offsets;
+        self.reset_protocol_state();
+        self.consumers = Some(consumers);
         self.update_shared_state(cx);
         Ok(())
     }
@@ -114,20 +111,13 @@ impl Group {
 
         let mut reported = Vec::with_capacity(members.len());
         for (mut member, owned) in members {
-            consumers.subscriptions.add(&member.metadata, cluster);
-            if let Some(instance) = &member.metadata.instance {
-                consumers.by_instance.insert(instance.clone(), member.id.clone());
-            }
             // A classic leader may have assigned a partition twice. The first member keeps it.
             member.current.assigned.retain(|tp, _| consumers.owners.is_free(tp));
-            for tp in member.current.assigned.keys() {
-                consumers.owners.insert(*tp, &member.id);
-            }
             member.target = member.current.assigned.keys().copied().collect();
             reported.push((member.id.clone(), owned));
-            consumers.members.insert(member.id.clone(), member);
+            consumers.insert_member(member, cluster);
         }
-        consumers.topics_hash = consumers.subscriptions.hash(cluster);
+        consumers.protocol.topics_hash = consumers.protocol.subscriptions.hash(cluster);
 
         // Bump the epoch to finish an incomplete rebalance. A rejoining static member would not
         // bump it, because its subscription is unchanged.
@@ -137,29 +127,6 @@ impl Group {
         for (id, owned) in reported {
             consumers.keep_owned(&id, owned);
         }
-    }
-
-    /// Cancels all timers of the group. The caller must drop the members, which still refer to
-    /// theirs.
-    fn cancel_timers(&mut self, cx: &mut StepContext<'_>) {
-        cx.timers.cancel_all(&self.id);
-        self.join_timer = None;
-        self.sync_timer = None;
-        self.rewrite_timer = None;
-    }
-
-    /// Resets the protocol-specific state. The offsets and the generation are kept.
-    fn reset_protocol_state(&mut self, consumers: Option<Box<ConsumerGroup>>) {
-        self.phase = Phase::Empty;
-        self.protocol_type = None;
-        self.protocol = None;
-        self.leader = None;
-        self.members = Members::default();
-        self.pending_members.clear();
-        self.expected_members.clear();
-        self.unsynced.clear();
-        self.subscribed = Subscribed::default();
-        self.consumers = consumers;
     }
 
     /// Converts the classic members, and returns each with the partitions that it last reported as
@@ -224,21 +191,25 @@ impl Group {
     }
 
     /// Whether only classic members remain and a downgrade is allowed.
-    pub(super) fn can_downgrade(&self, cx: &StepContext<'_>) -> bool {
+    pub(in super::super) fn can_downgrade(&self, cx: &StepContext<'_>) -> bool {
         self.consumers.as_ref().is_some_and(|consumers| consumers.can_downgrade(cx))
     }
 
     /// Converts a consumer group to a classic group, and starts a rebalance.
-    pub(super) fn downgrade(&mut self, cx: &mut StepContext<'_>, mut records: Vec<Record>) {
+    pub(in super::super) fn downgrade(
+        &mut self,
+        cx: &mut StepContext<'_>,
+        mut records: Vec<Record>,
+    ) {
         let Some(consumers) = self.consumers.take() else { return };
         self.cancel_timers(cx);
-        self.reset_protocol_state(None);
+        self.reset_protocol_state();
         self.generation = consumers.epoch;
         self.protocol_type = Some(CONSUMER.into());
 
         let mut assignments = BTreeMap::new();
         for (id, member) in consumers.members {
-            records.extend(member_tombstones(&self.id, &id));
+            records.extend(member_tombstones::<Consumers>(&self.id, &id));
             // Use the owned partitions rather than the target, because the group may be upgraded
             // again before it has rebalanced.
             let held: BTreeSet<&TopicIdPartition> =
@@ -253,7 +224,7 @@ impl Group {
         self.protocol = self.members.select_protocol();
         self.subscribed = self.subscriptions();
         self.phase = Phase::Stable;
-        self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
+        self.unwritten.extend(RecordKey::of_empty(GroupType::Consumer));
         records.extend(self.take_records_to_write(&assignments));
         cx.append_in_chunks(&records);
 
@@ -263,19 +234,6 @@ impl Group {
         self.prepare_rebalance(cx);
     }
 
-    /// Converts an empty consumer group to a classic group. Without a group record, its offsets
-    /// would expire by their commit times.
-    fn downgrade_empty(&mut self, cx: &mut StepContext<'_>) {
-        if let Some(consumers) = &mut self.consumers {
-            cx.timers.disarm(&self.id, super::Timer::Assign, &mut consumers.assign_timer);
-        }
-        self.reset_protocol_state(None);
-        self.protocol_type = Some(CONSUMER.into());
-        self.unwritten.extend([RecordKey::Targets, RecordKey::Group]);
-        let records = self.take_records_to_write(&BTreeMap::new());
-        cx.append(records, Completion::Nothing);
-    }
-
     /// Handles JoinGroup for a consumer group.
     pub(in super::super) fn join_consumers(
         &mut self,
@@ -283,11 +241,6 @@ impl Group {
         ticket: Ticket,
         join: Join,
     ) {
-        if self.consumers.as_ref().is_some_and(|consumers| consumers.is_empty()) {
-            self.downgrade_empty(cx);
-            self.join(cx, ticket, join);
-            return;
-        }
         let mut records = Vec::new();
         match self.add_classic_member(cx, &join, &mut records) {
             Ok(id) if self.can_downgrade(cx) => {
@@ -346,17 +299,10 @@ impl Group {
         // Do not bump the epoch if a downgrade follows. The group rebalances anyway, and the epoch
         // becomes the generation in which the other members commit until then.
         let subscription_changed = subscription_changed && !consumers.can_downgrade(cx);
-        consumers.advance_member(
-            &group,
-            cx,
-            &id,
-            subscription_changed,
-            OwnedPartitions(Some(&reported)),
-            records,
-        );
+        consumers.advance_member(&group, cx, &id, subscription_changed, Some(&reported), records);
 
         let member = consumers.members.get_mut(&id).expect("it was just entered");
-        member.expect_heartbeat(&group, cx, session_timeout_ms);
+        member.expect_heartbeat(&group, cx);
         // The member must send SyncGroup within its rebalance timeout.
         member.start_rebalance_timer(&group, cx);
         Ok(id)
@@ -377,9 +323,8 @@ impl Group {
         let reply = match result {
             Ok((id, synced)) => {
                 let member = consumers.members.get_mut(&id).expect("it was just found");
-                cx.timers.disarm(&group, super::Timer::Rebalance(id), &mut member.rebalance_timer);
-                let within_ms = session_timeout_ms(&group, member, cx);
-                member.expect_heartbeat(&group, cx, within_ms);
+                cx.timers.disarm(&group, Timer::Rebalance(id), &mut member.timers.rebalance);
+                member.expect_heartbeat(&group, cx);
                 Ok(synced)
             }
             Err(error) => Err(error),
@@ -402,8 +347,7 @@ impl Group {
         let id = consumers.classic_member(member_ref)?;
         let epoch = consumers.assigned_epoch;
         let member = consumers.members.get_mut(&id).expect("it was just found");
-        let within_ms = session_timeout_ms(&group, member, cx);
-        member.expect_heartbeat(&group, cx, within_ms);
+        member.expect_heartbeat(&group, cx);
 
         let mut missing =
             member.target.iter().filter(|tp| !member.current.assigned.contains_key(*tp));
@@ -417,7 +361,7 @@ impl Group {
         if !must_join {
             return Ok(());
         }
-        if member.rebalance_timer.is_none() {
+        if member.timers.rebalance.is_none() {
             member.start_rebalance_timer(&group, cx);
         }
         Err(GroupError::RebalanceInProgress)
@@ -438,12 +382,20 @@ impl Group {
             }
         }
         let ids: BTreeSet<MemberId> = found.iter().flatten().cloned().collect();
-        self.remove_consumers(cx, &ids.into_iter().collect::<Vec<_>>());
+        self.remove_and_reassign(cx, &ids.into_iter().collect::<Vec<_>>());
         found.into_iter().map(|found| found.map(|_| ())).collect()
     }
 }
 
 impl ConsumerGroup {
+    /// Returns the keys of all records, and of the classic group's record that they replace.
+    fn all_keys(&self) -> BTreeSet<RecordKey> {
+        let group_type = GroupType::Consumer;
+        let members =
+            self.members.keys().map(|id| RecordKey { group_type, part: Part::Member(id.clone()) });
+        members.chain(RecordKey::of_empty(group_type)).chain([RecordKey::CLASSIC]).collect()
+    }
+
     fn can_downgrade(&self, cx: &StepContext<'_>) -> bool {
         cx.config.migration.downgrades
             && (1..=cx.config.members_max).contains(&self.count())
@@ -501,10 +453,10 @@ impl ConsumerGroup {
     fn is_fully_assigned(&self, cluster: &ClusterView) -> bool {
         let has_owner = |name, tp| {
             let owner = self.owners.get(&tp).and_then(|id| self.members.get(id));
-            owner.is_some_and(|owner| self.subscriptions.includes(&owner.metadata, name))
+            owner.is_some_and(|owner| self.protocol.subscriptions.includes(&owner.metadata, name))
         };
         let mut topics =
-            self.subscriptions.all().filter_map(|name| Some((name, cluster.topic(name)?)));
+            self.protocol.subscriptions.all().filter_map(|name| Some((name, cluster.topic(name)?)));
         topics.all(|(name, (id, count))| {
             (0..count).filter_map(PartitionIndex::new).all(|index| has_owner(name, (id, index)))
         })
@@ -517,7 +469,7 @@ impl ConsumerGroup {
         let Some(member) = self.members.get_mut(id) else { return };
         for tp in owned {
             if self.owners.is_free(&tp) {
-                self.owners.insert(tp, id);
+                self.owners.insert(&tp, id);
                 member.current.assigned.insert(tp, member.current.epoch);
             }
         }

@@ -9,43 +9,15 @@ use std::sync::Arc;
 use super::super::cluster::{ClusterView, TopicIdPartition};
 use super::super::context::StepContext;
 use super::super::event::{Generation, GroupError, InstanceId, MemberId, Reply, Ticket};
+use super::super::membership::{
+    AnyMembership as _, BUSY_INTERVAL_MS, Goal, HeartbeatKind, MemberLookup, Reported,
+};
 use super::super::record::Record;
 use super::super::state::{Group, Phase};
-use super::super::timers::Timer;
 use super::assign::Assignor;
-use super::member::{Consumer, OwnedPartitions, State};
 use super::record::{ConsumerRecord, by_topic};
 use super::{ConsumerGroup, Subscriptions};
 use crate::types::{GroupId, TopicId};
-
-/// The heartbeat interval during a reconciliation. At the normal interval, handing over a partition
-/// would take two whole intervals.
-const BUSY_INTERVAL_MS: u64 = 500;
-
-/// The meaning of a heartbeat's member epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HeartbeatKind {
-    /// Epoch 0: join or rejoin the group.
-    Join,
-    /// A regular heartbeat in this epoch.
-    Report(Generation),
-    /// Epoch −1: leave the group.
-    Leave,
-    /// Epoch −2: a static member leaves temporarily.
-    Pause,
-}
-
-impl HeartbeatKind {
-    /// Interprets a request's member epoch. Returns `None` below −2.
-    pub fn of(epoch: i32) -> Option<HeartbeatKind> {
-        match epoch {
-            0 => Some(HeartbeatKind::Join),
-            -1 => Some(HeartbeatKind::Leave),
-            -2 => Some(HeartbeatKind::Pause),
-            _ => Generation::new(epoch).map(HeartbeatKind::Report),
-        }
-    }
-}
 
 /// A ConsumerGroupHeartbeat request. An optional subscription field that is `None` is unchanged.
 #[derive(Clone, Debug)]
@@ -123,6 +95,31 @@ pub enum InvalidHeartbeat {
         "Either SubscribedTopicNames or SubscribedTopicRegex must be set in the first request."
     )]
     Subscription,
+    /// A joining member of a streams group did not send empty lists of tasks.
+    #[error("ActiveTasks, StandbyTasks and WarmupTasks must be empty when (re-)joining.")]
+    Tasks,
+    /// Only some of the three lists of tasks were sent.
+    #[error("ActiveTasks, StandbyTasks and WarmupTasks must be sent together or not at all.")]
+    TaskLists,
+    /// A reported task does not exist.
+    #[error("The member reports a task that the group's topology does not have.")]
+    UnknownTask,
+    /// A joining member sent no topology, or another member sent one.
+    #[error("Topology must be set when (re-)joining, and only then.")]
+    Topology,
+    /// A topology subscribes to a regex.
+    #[error(
+        "A streams group cannot read topics by a regular expression: name them, or set group.protocol=classic."
+    )]
+    SourceRegex,
+    /// A joining member's topology is not the group's.
+    #[error(
+        "The group has another topology, which cannot be updated: stop all instances and delete the group, or use a new application.id. Deleting a group deletes its offsets."
+    )]
+    TopologyChanged,
+    /// The client tags exceed their limit.
+    #[error("ClientTags must not exceed 64 KiB.")]
+    Tags,
 }
 
 impl ConsumerHeartbeat {
@@ -201,17 +198,6 @@ impl ConsumerHeartbeat {
     }
 }
 
-/// How the sender of a request maps to the group's members.
-pub(super) enum MemberLookup {
-    Known(MemberId),
-    New(MemberId),
-    /// A static member has rejoined with a new member id.
-    ReplacesStatic {
-        before: MemberId,
-        id: MemberId,
-    },
-}
-
 impl Group {
     /// Handles a heartbeat. The response waits until the state that it reflects is committed.
     pub(in super::super) fn consumer_heartbeat(
@@ -240,10 +226,19 @@ impl Group {
         if self.phase == Phase::Dead {
             return Err(GroupError::Dead);
         }
+        if self.streams.is_some() {
+            return Err(GroupError::OtherGroupType);
+        }
         let instance = request.instance.as_ref();
         let member_epoch = match kind {
             HeartbeatKind::Leave | HeartbeatKind::Pause => {
-                return self.handle_leave(cx, &id, instance, kind == HeartbeatKind::Pause);
+                self.leave_by_heartbeat(cx, &id, instance, kind)?;
+                return Ok(ConsumerHeartbeatReply {
+                    member: id,
+                    epoch: None,
+                    interval_ms: 0,
+                    assignment: None,
+                });
             }
             HeartbeatKind::Join => None,
             HeartbeatKind::Report(epoch) => Some(epoch),
@@ -260,7 +255,7 @@ impl Group {
         let group = self.id.clone();
         let consumers = self.consumers.as_mut().expect("the group was upgraded above");
         let reported = request.holds.clone();
-        let owned = OwnedPartitions(reported.as_ref());
+        let owned = reported.as_ref();
         let lookup = match member_epoch {
             Some(epoch) => consumers.find_member(&id, epoch, instance, owned)?,
             None => consumers.admit_member(&id, instance, cx.config.consumers_max)?,
@@ -296,118 +291,17 @@ impl Group {
         }
         if let Some(Some(pattern)) = request.pattern() {
             let none = Subscriptions::default();
-            let subscriptions =
-                self.consumers.as_ref().map_or(&none, |consumers| &consumers.subscriptions);
+            let subscriptions = self
+                .consumers
+                .as_ref()
+                .map_or(&none, |consumers| &consumers.protocol.subscriptions);
             subscriptions.check(pattern)?;
         }
         Ok(())
     }
-
-    /// Handles a member that leaves, either permanently or temporarily.
-    fn handle_leave(
-        &mut self,
-        cx: &mut StepContext<'_>,
-        id: &MemberId,
-        instance: Option<&InstanceId>,
-        is_temporary: bool,
-    ) -> Result<ConsumerHeartbeatReply, GroupError> {
-        let consumers = self.consumers.as_mut().ok_or(GroupError::GroupNotFound)?;
-        if let Some(instance) = instance {
-            let holder = consumers.by_instance.get(instance).ok_or(GroupError::UnknownMember)?;
-            if holder != id {
-                return Err(GroupError::FencedInstance);
-            }
-        }
-        let member = consumers.members.get_mut(id).ok_or(GroupError::UnknownMember)?;
-
-        if is_temporary {
-            let current = &mut member.current;
-            current.finish_revoking(id, &mut consumers.owners);
-            if current.state == State::Unrevoked {
-                current.state = State::Unreleased;
-            }
-            current.is_away = true;
-            cx.timers.disarm(&self.id, Timer::Rebalance(id.clone()), &mut member.rebalance_timer);
-            let record = Record::Current(self.id.clone(), id.clone(), Some(current.clone()));
-            self.write(cx, vec![record], None);
-        } else {
-            cx.note_leave(&self.id, id, None);
-            self.remove_consumers(cx, std::slice::from_ref(id));
-        }
-        Ok(ConsumerHeartbeatReply {
-            member: id.clone(),
-            epoch: None,
-            interval_ms: 0,
-            assignment: None,
-        })
-    }
 }
 
 impl ConsumerGroup {
-    /// Finds the member for a regular heartbeat and validates its epoch.
-    ///
-    /// The previous epoch is accepted, because the response with the new one may have been lost,
-    /// but only if the member owns nothing beyond its assignment.
-    fn find_member(
-        &self,
-        id: &MemberId,
-        epoch: Generation,
-        instance: Option<&InstanceId>,
-        owned: OwnedPartitions<'_>,
-    ) -> Result<MemberLookup, GroupError> {
-        if let Some(instance) = instance
-            && self.by_instance.get(instance).ok_or(GroupError::UnknownMember)? != id
-        {
-            return Err(GroupError::FencedInstance);
-        }
-        let member = self.members.get(id).ok_or(GroupError::UnknownMember)?;
-        let current = &member.current;
-        let is_known = epoch == current.epoch
-            || epoch == current.previous_epoch && member.owns_only_assigned(owned);
-        if is_known && !current.is_away {
-            Ok(MemberLookup::Known(id.clone()))
-        } else {
-            Err(GroupError::FencedEpoch)
-        }
-    }
-
-    /// Finds the member for a join. An instance id can be taken over if its holder has left
-    /// temporarily, or if either side uses the classic protocol.
-    pub(super) fn find_joining_member(
-        &self,
-        id: &MemberId,
-        instance: Option<&InstanceId>,
-        is_classic: bool,
-    ) -> Result<MemberLookup, GroupError> {
-        let holder = instance.and_then(|instance| self.by_instance.get(instance));
-        match holder {
-            Some(holder) if holder != id => {
-                let before = self.members.get(holder).expect("every instance id is a member's");
-                if !is_classic && before.metadata.classic.is_none() && !before.current.is_away {
-                    return Err(GroupError::UnreleasedInstance);
-                }
-                Ok(MemberLookup::ReplacesStatic { before: holder.clone(), id: id.clone() })
-            }
-            Some(_) => Ok(MemberLookup::Known(id.clone())),
-            None if self.members.contains_key(id) => Ok(MemberLookup::Known(id.clone())),
-            None => Ok(MemberLookup::New(id.clone())),
-        }
-    }
-
-    /// Finds the member for a joining heartbeat. A full group rejects only new members.
-    fn admit_member(
-        &self,
-        id: &MemberId,
-        instance: Option<&InstanceId>,
-        members_max: usize,
-    ) -> Result<MemberLookup, GroupError> {
-        let lookup = self.find_joining_member(id, instance, false)?;
-        if matches!(lookup, MemberLookup::New(_)) && self.count() >= members_max {
-            return Err(GroupError::GroupFull);
-        }
-        Ok(lookup)
-    }
-
     /// Stores the metadata and user of a heartbeat. Returns the member id and whether a new target
     /// assignment is needed.
     fn update_from_heartbeat(
@@ -431,7 +325,7 @@ impl ConsumerGroup {
                 None
             }
         });
-        self.members.get_mut(&id).expect("it was just entered").user = Some(user);
+        self.members.get_mut(&id).expect("it was just entered").transient = Some(user);
 
         if subscription_changed {
             return (id, true);
@@ -453,12 +347,12 @@ impl ConsumerGroup {
         group: &GroupId,
         cx: &mut StepContext<'_>,
         id: MemberId,
-        owned: OwnedPartitions<'_>,
+        owned: Reported<'_, TopicIdPartition>,
         needs_assignment: bool,
     ) -> ConsumerHeartbeatReply {
         let config = cx.cluster.config_of(group);
         let member = self.members.get_mut(&id).expect("the caller has found it");
-        member.expect_heartbeat(group, cx, config.session_timeout_ms);
+        member.expect_heartbeat(group, cx);
 
         let is_target_pending = self.epoch != self.assigned_epoch;
         let interval_ms = if is_target_pending || !member.is_reconciled(self.assigned_epoch) {
@@ -469,10 +363,8 @@ impl ConsumerGroup {
 
         // Resend the assignment if the member owns something else, because an earlier response may
         // have been lost.
-        let assigned = &member.current.assigned;
-        let owns_other = owned.0.is_some_and(|owned| !owned.iter().eq(assigned.keys()));
-        let assignment = if needs_assignment || owns_other {
-            Some(by_topic(assigned.keys().copied()))
+        let assignment = if needs_assignment || member.current.differs_from(owned) {
+            Some(by_topic(member.current.assigned.keys().copied()))
         } else {
             None
         };
@@ -496,82 +388,12 @@ impl ConsumerGroup {
         records: &mut Vec<Record>,
         update: impl FnOnce(&ConsumerRecord) -> Option<ConsumerRecord>,
     ) -> (MemberId, bool) {
-        let mut replaced_own_entry = false;
-        let id = match lookup {
-            MemberLookup::Known(id) => id,
-            MemberLookup::New(id) => {
-                self.members
-                    .insert(id.clone(), Consumer::new(id.clone(), ConsumerRecord::default()));
-                id
-            }
-            MemberLookup::ReplacesStatic { before, id } => {
-                // If `id` is already a member, drop that entry. It continues with the state of the
-                // static member that it replaces.
-                replaced_own_entry = self.remove_member(group, cx, &id, records).is_some();
-                self.replace_static_member(group, cx, &before, &id, records);
-                id
-            }
-        };
-
-        let member = self.members.get_mut(&id).expect("it is there by now");
-        if member.current.is_away {
-            member.current.is_away = false;
-            records.push(Record::Current(group.clone(), id.clone(), Some(member.current.clone())));
-        }
-
-        let Some(metadata) = update(&member.metadata) else { return (id, replaced_own_entry) };
-        let subscription_changed = metadata.topics != member.metadata.topics
-            || metadata.pattern != member.metadata.pattern;
-        if subscription_changed {
-            self.subscriptions.add(&metadata, cx.cluster);
-            self.subscriptions.remove(&member.metadata);
-        }
-        if metadata.instance != member.metadata.instance {
-            if let Some(before) = &member.metadata.instance {
-                self.by_instance.remove(before);
-            }
-            if let Some(instance) = &metadata.instance {
-                self.by_instance.insert(instance.clone(), id.clone());
-            }
-        }
-        member.metadata = metadata;
-        records.push(Record::Consumer(
-            group.clone(),
-            id.clone(),
-            Some(Box::new(member.metadata.clone())),
-        ));
-        (id, subscription_changed || replaced_own_entry)
-    }
-
-    /// Moves the state of the static member `old_id` to its new member id.
-    fn replace_static_member(
-        &mut self,
-        group: &GroupId,
-        cx: &mut StepContext<'_>,
-        old_id: &MemberId,
-        id: &MemberId,
-        records: &mut Vec<Record>,
-    ) {
-        let old =
-            self.remove_member(group, cx, old_id, records).expect("the instance id led to it");
-        let mut member = Consumer::new(id.clone(), old.metadata);
-        member.current = old.current;
-        member.target = old.target;
-        member.current.is_away = false;
-        member.current.revoking.clear();
-        if member.current.state == State::Unrevoked {
-            member.current.state = State::Unreleased;
-        }
-
-        for tp in member.current.assigned.keys() {
-            self.owners.insert(*tp, id);
-        }
-        self.subscriptions.add(&member.metadata, cx.cluster);
-        if let Some(instance) = &member.metadata.instance {
-            self.by_instance.insert(instance.clone(), id.clone());
-        }
-        records.extend(member.records(group));
-        self.members.insert(id.clone(), member);
+        let updated = self.update_member(group, cx, lookup, records, update);
+        let metadata = &self.members.get(&updated.id).expect("it was just entered").metadata;
+        let subscription_changed = updated.previous.is_some_and(|previous| {
+            previous.topics != metadata.topics || previous.pattern != metadata.pattern
+        });
+        (updated.id, subscription_changed || updated.replaced_own_entry)
     }
 
     /// Returns the member's current topics if its user or host has changed, because ACLs may then
@@ -588,7 +410,7 @@ impl ConsumerGroup {
         let member = self.members.get(id).filter(|member| {
             cluster.authorization.is_some() && member.metadata.pattern.is_some()
         })?;
-        (member.user.as_ref() != Some(&request.user)
+        (member.transient.as_ref() != Some(&request.user)
             || member.metadata.client_host != request.client_host)
             .then(|| self.visible_topics(member, cluster))
     }
@@ -601,11 +423,11 @@ impl ConsumerGroup {
         cx: &mut StepContext<'_>,
         id: &MemberId,
         subscription_changed: bool,
-        owned: OwnedPartitions<'_>,
+        owned: Reported<'_, TopicIdPartition>,
         records: &mut Vec<Record>,
     ) -> bool {
         if subscription_changed || self.epoch == Generation::default() {
-            self.bump_epoch(group, cx.cluster, records);
+            self.bump_epoch(group, cx, records);
         }
         self.assign_if_due(group, cx, records);
 
@@ -615,23 +437,23 @@ impl ConsumerGroup {
         }
 
         let previous: Vec<TopicIdPartition> = member.current.assigned.keys().copied().collect();
-        let subscriptions = &self.subscriptions;
+        let subscriptions = &self.protocol.subscriptions;
         let cluster = cx.cluster;
-        let is_subscribed = |metadata: &ConsumerRecord, tp: &TopicIdPartition| {
+        let metadata = &member.metadata;
+        let is_subscribed = |tp: &TopicIdPartition| {
             cluster.name(tp.0).is_some_and(|topic| subscriptions.includes(metadata, topic.as_str()))
         };
-        let has_changed =
-            member.reconcile(self.assigned_epoch, owned, &mut self.owners, is_subscribed);
+        let goal = Goal::<TopicIdPartition> {
+            epoch: self.assigned_epoch,
+            target: &member.target,
+            is_subscribed: &is_subscribed,
+            is_blocked: &|_| false,
+        };
+        let has_changed = member.current.reconcile(id, &goal, owned, &mut self.owners);
         if !has_changed {
             return false;
         }
-        records.push(Record::Current(group.clone(), id.clone(), Some(member.current.clone())));
-        match member.current.state {
-            State::Unrevoked => member.start_rebalance_timer(group, cx),
-            State::Stable | State::Unreleased => {
-                cx.timers.disarm(group, Timer::Rebalance(id.clone()), &mut member.rebalance_timer)
-            }
-        }
+        member.store_current(group, cx, records);
         !member.current.assigned.keys().eq(&previous)
     }
 }

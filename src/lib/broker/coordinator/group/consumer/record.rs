@@ -8,9 +8,9 @@ use bytes::Bytes;
 
 use super::super::cluster::TopicIdPartition;
 use super::super::event::{Generation, InstanceId, MemberId};
+use super::super::membership::{Current, TargetsRecord};
 use super::super::record::Record;
 use super::assign::Assignor;
-use super::member::State;
 use crate::protocol::codec::DecodeError;
 use crate::protocol::consumer_group_records::{
     ClassicMemberMetadata, ClassicProtocol, ConsumerGroupCurrentMemberAssignmentValue,
@@ -18,10 +18,7 @@ use crate::protocol::consumer_group_records::{
     ConsumerGroupTargetAssignmentMemberValue, ConsumerGroupTargetAssignmentMetadataValue,
     CurrentPartitions, GroupKey, MemberKey, TargetPartitions, decode_value, encode_value,
 };
-use crate::types::{GroupId, PartitionIndex, TopicId, WallMs};
-
-/// The stored member epoch of a static member that has left temporarily.
-const AWAY: i32 = -2;
+use crate::types::{GroupId, PartitionIndex, TopicId};
 
 /// The metadata of a consumer group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,15 +27,6 @@ pub struct ConsumerGroupRecord {
     pub epoch: Generation,
     /// A hash of the subscribed topics' ids and partition counts in this epoch.
     pub topics_hash: i64,
-}
-
-/// The metadata of a target assignment.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TargetsRecord {
-    /// The group epoch for which it was computed.
-    pub epoch: Generation,
-    /// When it was computed.
-    pub at: WallMs,
 }
 
 /// A member's metadata and subscription.
@@ -81,21 +69,7 @@ pub struct ClassicRecord {
 }
 
 /// A member's current assignment.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CurrentRecord {
-    /// The member's epoch.
-    pub epoch: Generation,
-    /// The member's previous epoch, which heartbeats may still use.
-    pub previous_epoch: Generation,
-    /// Whether it is a static member that has left temporarily.
-    pub is_away: bool,
-    /// The progress of its reconciliation.
-    pub state: State,
-    /// The assigned partitions, each with the epoch in which it was assigned.
-    pub assigned: BTreeMap<TopicIdPartition, Generation>,
-    /// The partitions that it must revoke, each with the epoch in which it was assigned.
-    pub revoking: BTreeMap<TopicIdPartition, Generation>,
-}
+pub type CurrentRecord = Current<TopicIdPartition>;
 
 /// Encodes the key and value of a consumer group record. Returns `None` for other records.
 pub(in super::super) fn encode(record: &Record) -> Option<(Bytes, Option<Bytes>)> {
@@ -105,7 +79,7 @@ pub(in super::super) fn encode(record: &Record) -> Option<(Bytes, Option<Bytes>)
         member: member.to_string(),
     };
     let (key, value) = match record {
-        Record::Group(..) | Record::Offset(..) => return None,
+        Record::Group(..) | Record::Offset(..) | Record::Streams(..) => return None,
         Record::Consumers(group, stored) => (
             ConsumerGroupRecordKey::Group(of_group(group)),
             stored.map(|stored| {
@@ -121,13 +95,7 @@ pub(in super::super) fn encode(record: &Record) -> Option<(Bytes, Option<Bytes>)
         ),
         Record::Targets(group, stored) => (
             ConsumerGroupRecordKey::Targets(of_group(group)),
-            stored.map(|stored| {
-                let value = ConsumerGroupTargetAssignmentMetadataValue {
-                    assignment_epoch: stored.epoch.get(),
-                    assignment_timestamp: stored.at.0,
-                };
-                encode_value(&value)
-            }),
+            stored.map(|stored| encode_value(&stored.to_value())),
         ),
         Record::Target(group, member, stored) => {
             let value = |slots: &BTreeSet<TopicIdPartition>| {
@@ -173,10 +141,7 @@ pub(in super::super) fn decode(
             let stored = value
                 .map(decode_value::<ConsumerGroupTargetAssignmentMetadataValue>)
                 .transpose()?;
-            let stored = stored.map(|value| TargetsRecord {
-                epoch: generation(value.assignment_epoch),
-                at: WallMs(value.assignment_timestamp),
-            });
+            let stored = stored.map(TargetsRecord::from_value);
             Record::Targets(key.group.into(), stored)
         }
         ConsumerGroupRecordKey::Target(key) => {
@@ -275,13 +240,10 @@ fn current_value(stored: &CurrentRecord) -> ConsumerGroupCurrentMemberAssignment
         });
         topics.collect()
     };
+    let (member_epoch, previous_member_epoch) = stored.stored_epochs();
     ConsumerGroupCurrentMemberAssignmentValue {
-        member_epoch: if stored.is_away { AWAY } else { stored.epoch.get() },
-        previous_member_epoch: if stored.is_away {
-            stored.epoch.get()
-        } else {
-            stored.previous_epoch.get()
-        },
+        member_epoch,
+        previous_member_epoch,
         state: stored.state.number(),
         assigned_partitions: partitions(&stored.assigned),
         partitions_pending_revocation: partitions(&stored.revoking),
@@ -289,9 +251,9 @@ fn current_value(stored: &CurrentRecord) -> ConsumerGroupCurrentMemberAssignment
 }
 
 fn current_record(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentRecord {
-    let is_away = value.member_epoch == AWAY;
-    let previous_epoch = generation(value.previous_member_epoch);
-    let epoch = if is_away { previous_epoch } else { generation(value.member_epoch) };
+    let current =
+        CurrentRecord::from_stored(value.member_epoch, value.previous_member_epoch, value.state);
+    let epoch = current.epoch;
     let partitions = |topics: Vec<CurrentPartitions>| {
         let mut assigned = BTreeMap::new();
         for topic in topics {
@@ -303,11 +265,8 @@ fn current_record(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentRe
         assigned
     };
     CurrentRecord {
-        epoch,
-        previous_epoch,
-        is_away,
-        state: State::of(value.state),
         assigned: partitions(value.assigned_partitions),
         revoking: partitions(value.partitions_pending_revocation),
+        ..current
     }
 }

@@ -172,15 +172,7 @@ impl Subscriptions {
     /// Hashes the ids and partition counts of the subscribed topics. The hash is persisted, so it
     /// must be the same on every node.
     pub(super) fn hash(&self, cluster: &ClusterView) -> i64 {
-        // FNV-1a.
-        let mut hash = 0xcbf2_9ce4_8422_2325u64;
-        for topic in self.all() {
-            let Some((id, partitions_count)) = cluster.topic(topic) else { continue };
-            for byte in id.to_bytes().into_iter().chain(partitions_count.to_be_bytes()) {
-                hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-            }
-        }
-        i64::from_ne_bytes(hash.to_ne_bytes())
+        cluster.hash_topics(self.all())
     }
 }
 
