@@ -12,6 +12,7 @@ pub mod records;
 #[cfg(test)]
 pub(crate) mod sample;
 pub(crate) mod share_records;
+pub(crate) mod streams_group_records;
 #[cfg(test)]
 mod tests;
 pub mod txn_records;
