@@ -329,7 +329,7 @@ pub fn no_content((): ()) -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
-/// Confluent's proxy answers a commit with an empty list.
+/// Confluent's proxy responds to a commit with an empty list.
 fn committed((): ()) -> Response {
     media::json(media::V2, &json!([]))
 }

@@ -1,7 +1,7 @@
 //! The partitions of a consumer instance, their buffered records, and what may be committed.
 //!
 //! The member is polled between requests too, so that it never holds up a rebalance for long. It
-//! therefore has records that nobody has asked for, and two rules keep them from being lost:
+//! therefore has records that no request has read, and two rules keep them from being lost:
 //!
 //! - The *position* of a partition is its first buffered offset. Only a response moves it past a
 //!   record, and no commit passes it.

@@ -210,7 +210,7 @@ async fn read_json<T: DeserializeOwned>(caller: &Caller, body: Body) -> Result<O
     request::parse_json(&bytes)
 }
 
-/// What a read asks for. As in Confluent's proxy, a negative number stands for the default.
+/// The parameters of a read. As in Confluent's proxy, a negative number means the default.
 struct ReadParams {
     /// The formats in `Accept`.
     formats: Vec<Format>,
@@ -363,7 +363,9 @@ async fn commit(to: Target, body: Body) -> Result<Response> {
         (Some(entries), None) => (entries, 1),
         (None, Some(entries)) => (entries, 0),
         (Some(_), Some(_)) => {
-            return Err(Code::UNPROCESSABLE.with("a commit has offsets or partitions, but not both"));
+            return Err(
+                Code::UNPROCESSABLE.with("a commit has offsets or partitions, but not both")
+            );
         }
     };
     let mut commits = Vec::new();

@@ -22,7 +22,7 @@ const PAGE_BYTES_MAX: usize = 8 << 20;
 /// Writes keys and values in one format.
 pub struct Encoder {
     format: Format,
-    /// Those of keys and of values, if the format has schemas.
+    /// For keys and for values, if the format has schemas.
     deserializers: Option<[Deserializer; 2]>,
 }
 

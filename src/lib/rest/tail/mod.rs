@@ -32,7 +32,7 @@ use scan::Tail;
 const EVENT_STREAM: &str = "text/event-stream";
 /// The tails at one time. Each has a thread.
 const TAILS_MAX: usize = 256;
-/// Those of them that have an expression. Each also has a process.
+/// The tails with an expression at one time. Each also has a process.
 const EXPRESSIONS_MAX: usize = 16;
 /// After this time the response starts without a first chunk.
 const FIRST_CHUNK_TIMEOUT: Duration = Duration::from_secs(30);

@@ -10,7 +10,7 @@ use crate::records::record::RecordView;
 use crate::rest::error::{Code, RestError, Result};
 use crate::types::Offset;
 
-/// The id of the last event. A browser that connects again with it is told to stop.
+/// The id of the last event. A browser that connects again with it gets a 204, and stops.
 pub const END_ID: &str = "end";
 const CHUNK_BYTES: usize = 64 << 10;
 /// How long a browser waits before it connects again.

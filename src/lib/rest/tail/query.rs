@@ -32,7 +32,7 @@ impl Query {
     pub fn parse(caller: &Caller, topic: &str, uri: &Uri, now_ms: i64) -> Result<Query> {
         let params = Params::parse(uri, PARAMS)?;
         let mut partitions = BTreeSet::new();
-        for text in params.text("partition").iter().flat_map(|list| list.split(',')) {
+        for text in params.all("partition").flat_map(|list| list.split(',')) {
             partitions.insert(request::partition(text)?.get());
         }
         Ok(Query {

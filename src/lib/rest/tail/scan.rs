@@ -1,5 +1,5 @@
 //! Reads and filters the records of one tail. It has a thread and connections of its own, so a slow
-//! reader holds back nobody else.
+//! reader delays no other request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
