@@ -23,6 +23,8 @@ pub enum Bug {
     GroupLogNotReplayed,
     /// Every heartbeat counts as a revocation of all of the member's partitions.
     RevocationAssumed,
+    /// The active tasks that a member of a streams group reports are ignored.
+    ActiveTasksForgotten,
     /// A new transaction coordinator does not complete prepared transactions.
     MarkersNotResent,
     /// A transaction completes as soon as one of its partitions has the marker.
@@ -61,6 +63,7 @@ pub const PLANTED: &[(Bug, Invariant, u64)] = &[
     (Bug::RespondedEarly, Invariant::HighWatermark, 2),
     (Bug::GroupLogNotReplayed, Invariant::GroupOwnership, 1),
     (Bug::RevocationAssumed, Invariant::GroupOwnership, 6),
+    (Bug::ActiveTasksForgotten, Invariant::GroupOwnership, 0),
     (Bug::MarkersNotResent, Invariant::Liveness, 0),
     (Bug::OneMarkerEnough, Invariant::Atomicity, 8),
     (Bug::ReplicaDeletedEarly, Invariant::Durability, 3),

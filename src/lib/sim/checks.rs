@@ -368,6 +368,13 @@ impl Checks {
         });
     }
 
+    /// Reports two live threads of one process that have the same task, in any role.
+    pub fn report_task_twice_in_process(&mut self, partition: i32, one: i32, other: i32) {
+        self.fail(Invariant::GroupOwnership, || {
+            format!("{one} and {other} share a process, and both have task {partition}")
+        });
+    }
+
     /// Records that a coordinator has sent assignments of a generation.
     pub fn record_generation(&mut self, generation: i32) {
         self.generation = self.generation.max(generation);

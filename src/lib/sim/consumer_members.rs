@@ -1,5 +1,5 @@
-//! Simulated members of the consumer group (KIP-848). They send heartbeats, revoke partitions,
-//! commit offsets, crash and restart.
+//! Simulated members of the consumer group (KIP-848) or the streams group (KIP-1071). They send
+//! heartbeats, revoke partitions, commit offsets, crash and restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use super::groups::{
     shared_id,
 };
 use super::node::Message;
+use super::streams_threads::StreamsThread;
 use crate::broker::coordinator::group::{
     ConsumerHeartbeat, GroupError, HeartbeatKind, MemberId, Reply, TopicIdPartition,
 };
@@ -30,6 +31,8 @@ pub struct ConsumerMember {
     call: u64,
     in_flight: Option<(GroupRequest, u64)>,
     next_at: u64,
+    /// Set in a streams group, where `positions` are those of the active tasks.
+    streams: Option<StreamsThread>,
 }
 
 impl ConsumerMember {
@@ -45,14 +48,34 @@ impl ConsumerMember {
             call: 0,
             in_flight: None,
             next_at: 0,
+            streams: None,
         }
     }
 
-    /// Returns its partitions, as long as its session cannot have expired. The margin allows for
-    /// node clocks that run up to 5 % fast.
+    /// Returns a member of the streams group, which is one thread of `process`.
+    pub fn of_streams(id: i32, process: i32) -> ConsumerMember {
+        ConsumerMember { streams: Some(StreamsThread::new(process)), ..ConsumerMember::new(id) }
+    }
+
+    /// Returns the process and partition of each of its active and standby tasks, as long as its
+    /// session cannot have expired.
+    pub fn live_tasks(&self, now: u64) -> Vec<(i32, i32)> {
+        let Some(thread) = self.streams.as_ref().filter(|_| self.is_alive(now)) else {
+            return Vec::new();
+        };
+        let partitions = self.positions.keys().chain(&thread.standbys);
+        partitions.map(|partition| (thread.process, *partition)).collect()
+    }
+
+    /// Whether its session cannot have expired. The margin allows for node clocks that run up to
+    /// 5 % fast.
+    fn is_alive(&self, now: u64) -> bool {
+        now < self.last_heartbeat_at + SESSION_MS * 9 / 10
+    }
+
+    /// Returns its partitions, as long as its session cannot have expired.
     pub fn live_partitions(&self, now: u64) -> impl Iterator<Item = i32> + use<'_> {
-        let is_alive = now < self.last_heartbeat_at + SESSION_MS * 9 / 10;
-        let live = if is_alive { self.positions.keys() } else { Default::default() };
+        let live = if self.is_alive(now) { self.positions.keys() } else { Default::default() };
         live.copied()
     }
 
@@ -65,6 +88,9 @@ impl ConsumerMember {
     fn reset(&mut self) {
         self.epoch = 0;
         self.positions.clear();
+        if let Some(thread) = &mut self.streams {
+            *thread = StreamsThread::new(thread.process);
+        }
     }
 
     /// Returns its next request, and the coordinator if it knows one.
@@ -129,7 +155,12 @@ impl ConsumerMember {
         Some((self.node, Message::Group { call: self.call, request }))
     }
 
-    fn heartbeat_request(&self, epoch: i32, now: u64) -> GroupRequest {
+    fn heartbeat_request(&mut self, epoch: i32, now: u64) -> GroupRequest {
+        if let Some(thread) = &mut self.streams {
+            let active = self.positions.keys().copied().collect();
+            let heartbeat = Box::new(thread.heartbeat(&self.member, epoch, active));
+            return GroupRequest::StreamsHeartbeat { heartbeat, sent_at: now };
+        }
         let tp = |partition: &i32| -> TopicIdPartition {
             (shared_id(), PartitionIndex::new(*partition).expect("positive"))
         };
@@ -150,6 +181,20 @@ impl ConsumerMember {
             holds: Some(self.positions.keys().map(tp).collect()),
         };
         GroupRequest::ConsumerHeartbeat { heartbeat: Box::new(heartbeat), sent_at: now }
+    }
+
+    /// Takes the epoch of a response, and its assignment if it has one.
+    fn accept(&mut self, epoch: i32, assigned: Option<BTreeSet<i32>>, checks: &mut Checks) {
+        self.epoch = epoch;
+        if let Some(assigned) = assigned {
+            self.positions.retain(|partition, _| assigned.contains(partition));
+            for partition in assigned {
+                self.positions.entry(partition).or_default();
+            }
+        }
+        for partition in self.positions.keys() {
+            checks.check_owner(*partition + SHARED_PARTITIONS, epoch, self.member.as_str());
+        }
     }
 
     pub fn receive(
@@ -175,26 +220,30 @@ impl ConsumerMember {
                 match result {
                     Ok(_) if heartbeat.purpose == Some(HeartbeatKind::Leave) => (),
                     Ok(reply) => {
-                        self.epoch = reply.epoch.map_or(0, |epoch| epoch.get());
-                        if let Some(assignment) = reply.assignment {
-                            let assigned: BTreeSet<i32> = assignment
-                                .into_iter()
-                                .flat_map(|(_, partitions)| partitions)
-                                .collect();
-                            self.positions.retain(|partition, _| assigned.contains(partition));
-                            for partition in assigned {
-                                self.positions.entry(partition).or_default();
-                            }
-                        }
-                        for partition in self.positions.keys() {
-                            checks.check_owner(
-                                *partition + SHARED_PARTITIONS,
-                                self.epoch,
-                                self.member.as_str(),
-                            );
-                        }
+                        let assigned = reply.assignment.map(|topics| {
+                            topics.into_iter().flat_map(|(_, partitions)| partitions).collect()
+                        });
+                        self.accept(reply.epoch.map_or(0, |epoch| epoch.get()), assigned, checks);
                     }
                     // The request can be retried in the same state.
+                    Err(GroupError::NotCommitted(_)) => (),
+                    Err(_) => self.reset(),
+                }
+            }
+            (
+                GroupRequest::StreamsHeartbeat { heartbeat, sent_at },
+                Some(GroupResponse::StreamsHeartbeat(result, is_current)),
+            ) => {
+                if is_current {
+                    self.last_heartbeat_at = sent_at;
+                }
+                match result {
+                    Ok(_) if heartbeat.request.member_epoch < 0 => (),
+                    Ok(reply) => {
+                        let thread = self.streams.as_mut().expect("it sent a streams heartbeat");
+                        let active = thread.receive(&reply.response);
+                        self.accept(reply.response.member_epoch, active, checks);
+                    }
                     Err(GroupError::NotCommitted(_)) => (),
                     Err(_) => self.reset(),
                 }

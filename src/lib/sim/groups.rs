@@ -1,5 +1,5 @@
 //! Runs the group coordinator on a simulated broker, in place of `broker/drivers/groups/`. There is
-//! one classic group and one consumer group.
+//! one classic group, and one consumer group or streams group.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::broker::coordinator::group::{
     AppendFailure, AppendId, ClusterView, CommitOffsets, Committed, ConsumerGroupConfig,
     ConsumerHeartbeat, ConsumerHeartbeatReply, Effect, Event, Generation, GroupCoordinatorConfig,
     GroupError, Groups, Join, LeavingMember, MemberId, MemberRef, Now, OffsetToCommit, Protocol,
-    Record, Reply, Sync, Ticket,
+    Record, Reply, StreamsGroupConfig, StreamsHeartbeat, StreamsHeartbeatReply, Sync, Ticket,
 };
 use crate::broker::log::Log;
 use crate::broker::replica::Outcome;
@@ -32,9 +32,11 @@ pub const COORDINATOR: i32 = -1;
 pub const SHARED_PARTITIONS: i32 = 4;
 /// The topic of those partitions.
 pub const SHARED_TOPIC: &str = "shared";
+/// The changelog topic of the streams group, which makes its tasks stateful.
+pub const CHANGELOG_TOPIC: &str = "changelog";
 /// The classic group.
 pub const CLASSIC_GROUP: &str = "g";
-/// The consumer group (KIP-848).
+/// The consumer group (KIP-848), or the streams group (KIP-1071) that runs in its place.
 pub const CONSUMER_GROUP: &str = "n";
 /// The session timeout, and the rebalance timeout of the classic group.
 pub const SESSION_MS: u64 = 500;
@@ -68,6 +70,11 @@ pub enum GroupRequest {
         heartbeat: Box<ConsumerHeartbeat>,
         sent_at: u64,
     },
+    /// StreamsGroupHeartbeat.
+    StreamsHeartbeat {
+        heartbeat: Box<StreamsHeartbeat>,
+        sent_at: u64,
+    },
     /// OffsetCommit from a member of the consumer group.
     ConsumerCommit {
         member: MemberId,
@@ -87,6 +94,8 @@ pub enum GroupResponse {
     Reply(Reply),
     /// The result of a consumer heartbeat, and whether this coordinator was still the current one.
     ConsumerHeartbeat(Result<ConsumerHeartbeatReply, GroupError>, bool),
+    /// The same for a streams heartbeat.
+    StreamsHeartbeat(Result<Box<StreamsHeartbeatReply>, GroupError>, bool),
     Offsets(Vec<(i32, i64)>),
 }
 
@@ -130,6 +139,15 @@ fn cluster() -> ClusterView {
     };
     let mut cluster = ClusterView::default();
     cluster.rules = rules;
+    cluster.streams_rules = StreamsGroupConfig {
+        session_timeout_ms: rules.session_timeout_ms,
+        assignment_interval_ms: rules.assignment_interval_ms,
+        initial_rebalance_delay_ms: 50,
+        standby_replicas: 1,
+        ..StreamsGroupConfig::default()
+    };
+    let changelog = TopicName::new(CHANGELOG_TOPIC).expect("a name");
+    cluster.add_topic(changelog, TopicId::from_bytes([8; 16]), SHARED_PARTITIONS);
     cluster.add_topic(
         TopicName::new(SHARED_TOPIC).expect("a name"),
         shared_id(),
@@ -254,6 +272,7 @@ pub fn handle_request(
         | GroupRequest::Heartbeat { .. }
         | GroupRequest::Leave { .. }
         | GroupRequest::ConsumerHeartbeat { .. }
+        | GroupRequest::StreamsHeartbeat { .. }
         | GroupRequest::FetchOffsets { .. } => (),
     }
     coordinator
@@ -264,6 +283,12 @@ pub fn handle_request(
         (&mut event, cx.bug)
     {
         heartbeat.holds = Some(BTreeSet::new());
+    }
+    if let (Event::StreamsHeartbeat(_, heartbeat), Some(Bug::ActiveTasksForgotten)) =
+        (&mut event, cx.bug)
+        && let Some(tasks) = &mut heartbeat.request.active_tasks
+    {
+        tasks.clear();
     }
     step(process, event, tick, cx);
 }
@@ -389,6 +414,7 @@ impl Coordinator {
             Reply::ConsumerHeartbeat(result) => {
                 GroupResponse::ConsumerHeartbeat(result, is_current)
             }
+            Reply::StreamsHeartbeat(result) => GroupResponse::StreamsHeartbeat(result, is_current),
             reply => GroupResponse::Reply(reply),
         };
         cx.sends.push((
@@ -476,6 +502,9 @@ fn event(ticket: Ticket, request: GroupRequest) -> Event {
         }
         GroupRequest::ConsumerHeartbeat { heartbeat, sent_at: _ } => {
             Event::ConsumerHeartbeat(ticket, heartbeat)
+        }
+        GroupRequest::StreamsHeartbeat { heartbeat, sent_at: _ } => {
+            Event::StreamsHeartbeat(ticket, heartbeat)
         }
         GroupRequest::Commit { member, generation, offsets } => {
             Event::Commit(ticket, commit(member_ref(member, generation), offsets))

@@ -15,6 +15,7 @@
 //! | `groups.rs`, `transactions.rs` | Request handling around the two coordinators |
 //! | `clients.rs`, `txn_producers.rs` | Producers and consumers; transactional producers |
 //! | `classic_members.rs`, `consumer_members.rs` | Group members of the classic and the consumer protocol |
+//! | `streams_threads.rs` | What a member of a streams group does differently from a consumer |
 //! | `share.rs`, `share_consumers.rs` | A share group's coordinator and partition leader; its members and checkers |
 //! | `disk.rs` | The quorum's disk, and the effect of a power loss on a log |
 //! | `checks.rs`, `report.rs` | The checkers; the list of invariants |
@@ -38,6 +39,7 @@ mod servers;
 mod share;
 mod share_consumers;
 mod simulation;
+mod streams_threads;
 #[cfg(test)]
 mod tests;
 mod transactions;

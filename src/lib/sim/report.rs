@@ -20,7 +20,7 @@ pub enum Invariant {
     CommittedReads,
     /// An acknowledged record is on `min.insync.replicas` replicas.
     MinInSync,
-    /// A partition has one owner in a group, and committed offsets are not lost.
+    /// A partition or an active task has one owner in a group, and committed offsets are not lost.
     GroupOwnership,
     /// An append wakes delayed follower fetches, and the cluster recovers once the faults stop.
     Liveness,

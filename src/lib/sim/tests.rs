@@ -29,6 +29,10 @@ fn run_with_share_group(seed: u64, bug: Option<Bug>) -> Result<Summary, Failure>
     run_world(|| Simulation::new(seed, bug).with_share_group())
 }
 
+fn run_with_streams_group(seed: u64, bug: Option<Bug>) -> Result<Summary, Failure> {
+    run_world(|| Simulation::new(seed, bug).with_streams_group())
+}
+
 fn run_with_stale_replicas(seed: u64, bug: Option<Bug>) -> Result<Summary, Failure> {
     run_world(|| Simulation::new(seed, bug).with_stale_replicas())
 }
@@ -201,6 +205,15 @@ fn share_group_invariants_hold() {
     );
 }
 
+#[test]
+#[ignore = "tests/slow runs it"]
+fn streams_group_invariants_hold() {
+    for seed in requested_seeds().unwrap_or(0..16) {
+        let failure = run_with_streams_group(seed, None).err();
+        assert_eq!(failure.map(|failure| failure.message), None, "KLOG_SIM_SEEDS={seed}");
+    }
+}
+
 /// In these seeds the last ISR member loses power, and the only ELR member crashes before it learns
 /// its new broker epoch.
 #[test]
@@ -231,6 +244,7 @@ fn every_planted_bug_violates_its_invariant() {
         );
         let run = match bug {
             Bug::Driver(DriverBug::StaleReplicaKept) => run_with_stale_replicas,
+            Bug::ActiveTasksForgotten => run_with_streams_group,
             _ if needs_share_group => run_with_share_group,
             _ => run,
         };

@@ -164,14 +164,22 @@ impl Simulation {
             && given.into_iter().flatten().collect::<BTreeSet<i32>>() == all
     }
 
-    /// Checks I8: a member of the consumer group revokes a partition before another gets it, unless
-    /// its session may have expired.
+    /// Checks I8: a member revokes a partition or an active task before another gets it, unless its
+    /// session may have expired. Within a process, that also holds for standby tasks.
     pub(super) fn check_consumer_ownership(&mut self) {
         let mut readers: BTreeMap<i32, i32> = BTreeMap::new();
         for member in &self.consumer_members {
             for partition in member.live_partitions(self.now) {
                 if let Some(other) = readers.insert(partition, member.id) {
                     self.checks.report_double_owner(partition, other, member.id);
+                }
+            }
+        }
+        let mut threads: BTreeMap<(i32, i32), i32> = BTreeMap::new();
+        for member in &self.consumer_members {
+            for (process, partition) in member.live_tasks(self.now) {
+                if let Some(other) = threads.insert((process, partition), member.id) {
+                    self.checks.report_task_twice_in_process(partition, other, member.id);
                 }
             }
         }

@@ -185,6 +185,13 @@ impl Simulation {
         self
     }
 
+    /// Replaces the consumer group with a streams group of two processes with two threads each.
+    pub fn with_streams_group(mut self) -> Simulation {
+        let member = |n| ConsumerMember::of_streams(FIRST_MEMBER + n, n % 2);
+        self.consumer_members = (4..=7).map(member).collect();
+        self
+    }
+
     /// Makes the run hash every event. Formatting the events is slow, so this is off by default.
     pub fn traced(mut self) -> Simulation {
         self.trace = Some(DefaultHasher::new());
