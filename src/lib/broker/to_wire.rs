@@ -273,7 +273,8 @@ pub fn group(error: GroupError) -> ErrorCode {
         GroupError::UnreleasedInstance => ErrorCode::UnreleasedInstanceId,
         GroupError::UnsupportedAssignor => ErrorCode::UnsupportedAssignor,
         GroupError::InvalidPattern => ErrorCode::InvalidRegularExpression,
-        GroupError::CannotUpgrade => ErrorCode::GroupIdNotFound,
+        GroupError::InvalidTopology(_) => ErrorCode::StreamsInvalidTopology,
+        GroupError::CannotUpgrade | GroupError::OtherGroupType => ErrorCode::GroupIdNotFound,
         GroupError::SubscribedToTopic => ErrorCode::GroupSubscribedToTopic,
         GroupError::MetadataTooLarge => ErrorCode::OffsetMetadataTooLarge,
         GroupError::Dead | GroupError::NotCommitted(AppendFailure::NotReplicated) => {

@@ -124,7 +124,7 @@ fn a_running_cluster_moves_to_tls_one_node_at_a_time() {
             nodes[id - 1].stop();
             nodes[id - 1] = pair.start(id, &format!("{stores}{mode}"));
             nodes[id - 1]
-                .wait_for_log(&format!("protocol_version=4 tls={}", !mode.ends_with("accept")));
+                .wait_for_log(&format!("protocol_version=5 tls={}", !mode.ends_with("accept")));
             ok(&nodes[id - 1], &["produce", "t"], records.as_bytes());
         }
     }

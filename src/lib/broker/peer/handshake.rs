@@ -19,6 +19,7 @@
 //! |---|---|
 //! | 3 | The oldest that is accepted |
 //! | 4 | A follower fetches past its synced records, and reports their end apart |
+//! | 5 | The node reads the records of streams groups |
 
 use std::fmt;
 use std::io;
@@ -40,7 +41,7 @@ use crate::types::{BrokerId, Uuid, WallMs, limits};
 const MAGIC: &str = "klog";
 /// The protocol versions that this build supports: those of the two previous releases, and its own.
 /// The text of [`HandshakeError::OldNode`] names the releases below the minimum.
-const VERSIONS: RangeInclusive<i16> = 3..=4;
+const VERSIONS: RangeInclusive<i16> = 3..=5;
 const NONCE_LEN: usize = 32;
 const ACCEPTED: i8 = 0;
 /// The rejection code for a connection that lacks TLS. It is numbered after the codes of
@@ -586,8 +587,8 @@ mod tests {
         for (min, max, expected) in [
             (1, 3, ACCEPTED),
             (1, 4, ACCEPTED),
-            (4, 9, ACCEPTED),
-            (5, 9, HandshakeError::Version.code()),
+            (5, 9, ACCEPTED),
+            (6, 9, HandshakeError::Version.code()),
         ] {
             let (outcome, admitted) = accept_from(min, max).await;
             assert_eq!(outcome, expected, "{min}..={max}");
@@ -598,7 +599,7 @@ mod tests {
     #[tokio::test]
     async fn a_dialer_uses_the_highest_common_version() {
         for (min, max, expected) in
-            [(1, 3, Some(3)), (1, 4, Some(4)), (2, 9, Some(4)), (5, 9, None)]
+            [(1, 3, Some(3)), (1, 4, Some(4)), (2, 9, Some(5)), (6, 9, None)]
         {
             let peer = initiate_to(min, max, ACCEPTED).await;
             assert_eq!(peer.ok().map(|peer| peer.version), expected, "{min}..={max}");

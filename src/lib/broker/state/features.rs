@@ -22,6 +22,8 @@ pub const FEATURES: &[Feature] = &[
     Feature { name: "metadata.version", min: 7, max: 32, level: 32 },
     // Share groups (KIP-932). Level 2 adds dead-letter topics (KIP-1191).
     Feature { name: "share.version", min: 0, max: 2, level: 2 },
+    // Streams groups (KIP-1071).
+    Feature { name: "streams.version", min: 0, max: 1, level: 1 },
     // At level 2, each transaction bumps the producer epoch, and the broker adds partitions
     // implicitly (KIP-890).
     Feature { name: "transaction.version", min: 0, max: 2, level: 2 },

@@ -120,6 +120,15 @@ pub fn log_rebalances(node: BrokerId, records: &[group::Record], groups: &group:
                     "group rebalanced"
                 );
             }
+            group::Record::Streams(id, record) => {
+                let Some(epoch) = record.group_epoch() else { continue };
+                let group = format!("{id:.255}");
+                tracing::info!(
+                    target: GROUP_LOG, node, group, protocol = "streams", epoch = epoch.get(),
+                    reason = reason_of(id),
+                    "group rebalanced"
+                );
+            }
             _ => (),
         }
     }

@@ -21,6 +21,9 @@ use crate::types::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition, WallMs}
 /// The error message if `group.coordinator.rebalance.protocols` does not include `consumer`.
 pub const NOT_SERVED: &str = "The consumer group protocol is disabled on this broker \
      (group.coordinator.rebalance.protocols).";
+/// The same for `streams`.
+pub const STREAMS_NOT_SERVED: &str = "The streams group protocol is disabled on this broker \
+     (group.coordinator.rebalance.protocols).";
 
 /// Parses a member id. An empty string means none.
 pub fn member(id: &str) -> Option<MemberId> {

@@ -40,12 +40,11 @@ pub async fn handle(
             OPERATIONS_OMITTED
         };
 
-        let describe = |groups: &Groups| {
-            groups.describe(&group_id).ok_or_else(|| groups.describe_consumers(&group_id).is_some())
-        };
+        let describe =
+            |groups: &Groups| groups.describe(&group_id).ok_or_else(|| groups.contains(&group_id));
         let mut described = match cx.node.group_service.read_group(&group_id, describe).await {
             Ok(Ok(described)) => known(group_id, described),
-            Ok(Err(is_consumer_group)) => missing(version, group_id, is_consumer_group),
+            Ok(Err(has_other_protocol)) => missing(version, group_id, has_other_protocol),
             Err(unavailable) => ResponseGroup {
                 error_code: to_wire::unavailable(unavailable).code(),
                 group_id,
@@ -96,7 +95,7 @@ fn member(member: DescribedMember) -> ResponseMember {
     }
 }
 
-fn missing(version: i16, group_id: String, is_consumer_group: bool) -> ResponseGroup {
+fn missing(version: i16, group_id: String, has_other_protocol: bool) -> ResponseGroup {
     let dead = ResponseGroup {
         group_state: GroupState::Dead.name().to_owned(),
         ..ResponseGroup::default()
@@ -106,7 +105,7 @@ fn missing(version: i16, group_id: String, is_consumer_group: bool) -> ResponseG
     }
     let error_message = Some(format!(
         "Group {group_id} {}.",
-        if is_consumer_group { "is not a classic group" } else { "not found" }
+        if has_other_protocol { "is not a classic group" } else { "not found" }
     ));
     ResponseGroup {
         error_code: to_wire::group(GroupError::GroupNotFound).code(),

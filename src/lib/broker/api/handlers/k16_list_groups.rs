@@ -9,10 +9,6 @@ use crate::broker::to_wire;
 use crate::protocol::api::k16_list_groups::{ListGroupsRequest, ListGroupsResponse, ResponseGroup};
 use crate::security::AclOperation;
 
-/// The group type in which the members compute the assignment.
-const CLASSIC: &str = "classic";
-/// The group type in which the coordinator computes the assignment (KIP-848).
-const CONSUMER: &str = "consumer";
 /// The group type and protocol type of share groups.
 const SHARE: &str = "share";
 
@@ -38,7 +34,7 @@ pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> 
         groups.extend(
             consumer_groups
                 .list()
-                .filter(|one| is_listed(&one.group, kind(one), one.state.name()))
+                .filter(|one| is_listed(&one.group, one.group_type.name(), one.state.name()))
                 .map(group),
         );
         for (id, group) in
@@ -58,16 +54,11 @@ pub async fn handle(cx: &Context, _version: i16, request: ListGroupsRequest) -> 
     }
 }
 
-fn kind(listed: &GroupListing) -> &'static str {
-    if listed.is_assigned_to { CONSUMER } else { CLASSIC }
-}
-
 fn group(listed: GroupListing) -> ResponseGroup {
-    let group_type = kind(&listed).to_owned();
     ResponseGroup {
         group_id: listed.group.to_string(),
         protocol_type: listed.protocol_type.to_string(),
         group_state: listed.state.name().to_owned(),
-        group_type,
+        group_type: listed.group_type.name().to_owned(),
     }
 }

@@ -68,12 +68,12 @@ async fn describe_group(
     };
 
     let describe = |groups: &Groups| {
-        groups.describe_consumers(&group_id).ok_or_else(|| groups.describe(&group_id).is_some())
+        groups.describe_consumers(&group_id).ok_or_else(|| groups.contains(&group_id))
     };
     let found = cx.node.group_service.read_group(&group_id, describe).await;
     let described = match found {
         Ok(Ok(described)) => described,
-        Ok(Err(is_classic)) => return not_found(group_id, is_classic),
+        Ok(Err(exists)) => return not_found(group_id, exists),
         Err(unavailable) => return failed(group_id, to_wire::unavailable(unavailable)),
     };
 
@@ -88,9 +88,9 @@ async fn describe_group(
     ResponseGroup { authorized_operations: operations, ..known(group_id, described) }
 }
 
-/// Builds the result for a group that is missing or uses the classic protocol.
-fn not_found(group_id: String, is_classic: bool) -> ResponseGroup {
-    let message = if is_classic {
+/// Builds the result for a group that is missing or uses another protocol.
+fn not_found(group_id: String, exists: bool) -> ResponseGroup {
+    let message = if exists {
         format!("Group {group_id} is not a consumer group.")
     } else {
         format!("Group {group_id} not found.")

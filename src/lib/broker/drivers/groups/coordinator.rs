@@ -391,6 +391,9 @@ fn id_conflict(core: &Core, event: &Event) -> Option<Reply> {
         Event::ConsumerHeartbeat(_, beat) if is_taken(&beat.group) => {
             Some(Reply::ConsumerHeartbeat(Err(GroupError::GroupNotFound)))
         }
+        Event::StreamsHeartbeat(_, beat) if is_taken(&beat.request.group_id) => {
+            Some(Reply::StreamsHeartbeat(Err(GroupError::OtherGroupType)))
+        }
         Event::Commit(_, commit) if is_taken(&commit.sender.group) => {
             Some(Reply::Commit(Err(GroupError::GroupNotFound)))
         }

@@ -203,6 +203,7 @@ fn group_config(config: &BrokerConfig) -> GroupCoordinatorConfig {
         members_max: config.group_members_max,
         new_member_join_timeout_ms: GroupCoordinatorConfig::default().new_member_join_timeout_ms,
         consumers_max: config.group_consumer.members_max,
+        streams_members_max: config.group_streams_members_max,
         assignors: config
             .group_consumer
             .assignors

@@ -71,6 +71,7 @@ fn replay(
             groups.replay_in_transaction(producer_id, record)
         }
         Record::Consumer(..) | Record::Target(..) | Record::Current(..) if is_restored => (),
+        Record::Streams(_, record) if is_restored && record.is_of_member() => (),
         Record::Group(id, Some(group)) if is_restored => {
             let empty = GroupRecord { protocol: None, leader: None, members: Vec::new(), ..group };
             groups.replay(Record::Group(id, Some(empty)), WallMs(batch.max_timestamp));

@@ -4,8 +4,11 @@
 use std::sync::{Arc, Mutex};
 
 use crate::broker::controller::{ClusterImage, Resource};
-use crate::broker::coordinator::group::{Authorization, ClusterView, ConsumerGroupConfig};
+use crate::broker::coordinator::group::{
+    Authorization, ClusterView, ConsumerGroupConfig, StreamsGroupConfig,
+};
 use crate::broker::runtime::lock::MutexExt as _;
+use crate::config::streams::StreamsConfig;
 use crate::config::{BrokerConfig, GroupConsumerConfig, Layers, Scope, Settings, Value, key};
 
 use super::GroupService;
@@ -77,6 +80,7 @@ impl BuiltView {
             && changed.iter().all(|resource| matches!(resource, Resource::Group(_)));
         if !has_same_defaults {
             view.rules = rules(&config.group_consumer, layers, &Settings::new());
+            view.streams_rules = streams_rules(layers, &Settings::new());
             changed.extend(image.resources_set());
         }
         for resource in changed {
@@ -84,9 +88,11 @@ impl BuiltView {
             let own = image.settings(resource);
             if own.is_empty() {
                 view.group_configs.remove(name.as_str());
+                view.streams_configs.remove(name.as_str());
             } else {
                 let rules = rules(&config.group_consumer, layers, own);
                 view.group_configs.insert(name.as_str().into(), rules);
+                view.streams_configs.insert(name.as_str().into(), streams_rules(layers, own));
             }
         }
         view
@@ -119,6 +125,22 @@ fn rules(
             allowed.heartbeat_ms_max,
         ),
         assignment_interval_ms: number("consumer.assignment.interval.ms"),
+    }
+}
+
+fn streams_rules(layers: &Layers<'_>, own: &Settings) -> StreamsGroupConfig {
+    let config = StreamsConfig { layers, own };
+    let standby_replicas = config.number("num.standby.replicas");
+    let task_offset_interval_ms = config.number("task.offset.interval.ms");
+    StreamsGroupConfig {
+        session_timeout_ms: config.number("session.timeout.ms"),
+        heartbeat_interval_ms: config.number("heartbeat.interval.ms"),
+        assignment_interval_ms: config.number("assignment.interval.ms"),
+        initial_rebalance_delay_ms: config.number("initial.rebalance.delay.ms"),
+        standby_replicas: usize::try_from(standby_replicas).unwrap_or(usize::MAX),
+        task_offset_interval_ms: i32::try_from(task_offset_interval_ms).unwrap_or(i32::MAX),
+        acceptable_recovery_lag: config.number("acceptable.recovery.lag").cast_signed(),
+        rack_aware_tags: config.rack_aware_tags(),
     }
 }
 

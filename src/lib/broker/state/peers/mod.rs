@@ -50,6 +50,8 @@ const FETCH_VERSION: i16 = 17;
 /// The versions of Fetch and of the inter-broker protocol that carry the follower's synced end.
 const SYNCED_END_FETCH_VERSION: i16 = 18;
 const SYNCED_END_PROTOCOL: i16 = 4;
+/// The first version of the inter-broker protocol whose nodes read the records of streams groups.
+const STREAMS_GROUPS_PROTOCOL: i16 = 5;
 /// The ApiVersions version with an empty request body.
 const PING_VERSION: i16 = 0;
 
@@ -383,6 +385,13 @@ impl Peers {
     /// Returns whether a leader tells a follower's synced records from its fetched ones.
     pub(crate) fn takes_synced_end(&self, leader: BrokerId) -> bool {
         self.known().get(&leader).is_some_and(|it| it.protocol_version >= SYNCED_END_PROTOCOL)
+    }
+
+    /// Returns a peer that was too old for streams groups at its last handshake. A peer that has
+    /// been down since this node started does not count, so that it cannot block applications.
+    pub(crate) fn without_streams_groups(&self) -> Option<BrokerId> {
+        let older = 1..STREAMS_GROUPS_PROTOCOL;
+        self.known().iter().find(|(_, it)| older.contains(&it.protocol_version)).map(|(id, _)| *id)
     }
 
     async fn call_on<R: Request>(

@@ -22,18 +22,21 @@ use crate::broker::api::reply::{Close, Reply, Responder};
 use crate::broker::peer::PeerConnectionClass;
 use crate::broker::state::metadata::random_id;
 use crate::host;
+use crate::protocol::api::k19_create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use crate::protocol::api::k30002_forward::{
     CLOSE, ForwardRequest, ForwardResponse, NOT_CONTROLLER, RESPONDED,
 };
 use crate::protocol::api::{self, ApiKey, Request as _};
 use crate::protocol::codec::Wire as _;
-use crate::protocol::header::decode_response;
+use crate::protocol::header::{RequestHeader, decode_response, encode_request};
 use crate::types::{BrokerId, Uuid, backoff};
 
 /// How long a request looks for a controller before it fails.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout of one attempt.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// The version in which a handler creates topics. Its response reports an exceeded quota.
+const CREATE_TOPICS_VERSION: i16 = 7;
 
 macro_rules! forwarded {
     ($($module:ident::$request:ident,)*) => {
@@ -83,6 +86,24 @@ pub async fn serve(
     let encoded = send_to_controller(&cx, responder, frame).await?;
     responder.record(&cx, || first_error_code(responder, &encoded));
     Ok(encoded)
+}
+
+/// Creates topics as if the client had sent `request`, so that its ACLs and quotas apply.
+pub async fn create_topics(
+    cx: Context,
+    request: CreateTopicsRequest,
+) -> Option<CreateTopicsResponse> {
+    let header = RequestHeader {
+        key: ApiKey::CreateTopics.number(),
+        version: CREATE_TOPICS_VERSION,
+        correlation_id: 0,
+        client_id: Some(cx.client_id.to_string()),
+    };
+    let frame = Bytes::from(encode_request(&header, &request).bytes);
+    let responder = Responder::unrecorded(ApiKey::CreateTopics, &header, frame.len());
+    let encoded = send_to_controller(&cx, responder, frame).await.ok()?;
+    let decoded = decode_response::<CreateTopicsRequest>(header.version, encoded.into_frame());
+    decoded.ok().map(|(_, response)| response)
 }
 
 async fn send_to_controller(
