@@ -556,6 +556,10 @@ pub mod protocol {
             pub use crate::protocol::api::k81_remove_raft_voter::RemoveRaftVoterRequest;
         }
 
+        pub mod k89_streams_group_describe {
+            pub use crate::protocol::api::k89_streams_group_describe::StreamsGroupDescribeRequest;
+        }
+
         pub mod k90_describe_share_group_offsets {
             pub use crate::protocol::api::k90_describe_share_group_offsets::{
                 DescribeShareGroupOffsetsRequest, RequestGroup, RequestTopic,

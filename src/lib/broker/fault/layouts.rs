@@ -404,7 +404,8 @@ layouts! { |request, response, walk|
         entries!(walk, request.groups_names => response.results, |id| walk.group(id),
             group_id: id.clone());
     k69_consumer_group_describe::ConsumerGroupDescribeRequest,
-    k77_share_group_describe::ShareGroupDescribeRequest: GROUP =>
+    k77_share_group_describe::ShareGroupDescribeRequest,
+    k89_streams_group_describe::StreamsGroupDescribeRequest: GROUP =>
         entries!(walk, request.group_ids => response.groups, |id| walk.group(id),
             group_id: id.clone());
     k65_describe_transactions::DescribeTransactionsRequest: TXN =>
@@ -447,7 +448,8 @@ layouts! { |request, response, walk|
         };
     k12_heartbeat::HeartbeatRequest, k13_leave_group::LeaveGroupRequest,
     k14_sync_group::SyncGroupRequest, k68_consumer_group_heartbeat::ConsumerGroupHeartbeatRequest,
-    k76_share_group_heartbeat::ShareGroupHeartbeatRequest: GROUP =>
+    k76_share_group_heartbeat::ShareGroupHeartbeatRequest,
+    k88_streams_group_heartbeat::StreamsGroupHeartbeatRequest: GROUP =>
         walk.group(&request.group_id).fail(&mut response.error_code);
     k22_init_producer_id::InitProducerIdRequest: TXN =>
         if walk.txn(request.transactional_id.as_deref()).fail(&mut response.error_code) {

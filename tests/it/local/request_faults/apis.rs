@@ -160,6 +160,8 @@ const INNERMOST: &[Row] = rows! { |r, v, id|
     } => r.responses[0].partitions[0].error_code;
     k80_add_raft_voter::AddRaftVoterRequest {} => r.error_code;
     k81_remove_raft_voter::RemoveRaftVoterRequest {} => r.error_code;
+    k88_streams_group_heartbeat::StreamsGroupHeartbeatRequest { r.group_id = name(); } => r.error_code;
+    k89_streams_group_describe::StreamsGroupDescribeRequest { r.group_ids.push(name()); } => r.groups[0].error_code;
     k90_describe_share_group_offsets::DescribeShareGroupOffsetsRequest {
         add(&mut r.groups).group_id = name();
         topic!(*r.groups[0].topics.insert(Vec::new()), partitions, topic_name = name());

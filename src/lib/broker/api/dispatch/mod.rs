@@ -147,6 +147,8 @@ served! {
         ShareAcknowledge k79_share_acknowledge 1..=2;
         AddRaftVoter k80_add_raft_voter 0..=1;
         RemoveRaftVoter k81_remove_raft_voter 0..=0;
+        StreamsGroupHeartbeat k88_streams_group_heartbeat 0..=1, forward::create_topics;
+        StreamsGroupDescribe k89_streams_group_describe 0..=1;
         DescribeShareGroupOffsets k90_describe_share_group_offsets 0..=1;
         AlterShareGroupOffsets k91_alter_share_group_offsets 0..=0;
         DeleteShareGroupOffsets k92_delete_share_group_offsets 0..=0;

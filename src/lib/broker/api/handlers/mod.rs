@@ -62,6 +62,8 @@ pub mod k78_share_fetch;
 pub mod k79_share_acknowledge;
 pub mod k80_add_raft_voter;
 pub mod k81_remove_raft_voter;
+pub mod k88_streams_group_heartbeat;
+pub mod k89_streams_group_describe;
 pub mod k90_describe_share_group_offsets;
 pub mod k91_alter_share_group_offsets;
 pub mod k92_delete_share_group_offsets;
