@@ -17,6 +17,10 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "conformance"))
+
+import wire  # noqa: E402
+
 TIMEOUT_S = 90
 NODES = (1, 2, 3)
 KEYS = 12
@@ -71,6 +75,18 @@ class Cluster:
         self.nodes[node].terminate()
         assert self.nodes[node].wait(TIMEOUT_S) == 0, f"node {node} did not stop cleanly"
 
+    def call(self, node: int, api: str, body: dict[str, object]) -> dict:
+        host, port = self.addresses[node][0].split(":")
+        connection = wire.Conn((host, int(port)))
+        self.stack.callback(connection.close)
+        return connection.call(api, 0, body)
+
+    def join_streams_groups(self, node: int) -> set[str]:
+        """Returns the node's answers for new groups in every partition of __consumer_offsets."""
+        join = {"MemberId": "m", "RebalanceTimeoutMs": 1000, "ProcessId": "p", "ActiveTasks": [], "StandbyTasks": [], "WarmupTasks": [],
+                "Topology": {"Subtopologies": [{"SubtopologyId": "0", "SourceTopics": ["plain"]}]}}
+        return {wire.err(self.call(node, "StreamsGroupHeartbeat", join | {"GroupId": f"streams-{n}"})["ErrorCode"]) for n in range(3)}
+
     def wait_for_acks(self) -> None:
         before = {topic: self.output(topic).count("\n") for topic in TOPICS}
         wait_for("acknowledgements", lambda: all(self.output(topic).count("\n") > count + 400 for topic, count in before.items()))
@@ -117,6 +133,7 @@ class Load(threading.Thread):
 def upgrade(cluster: Cluster, old: Path, new: Path) -> None:
     binaries = dict.fromkeys(NODES, old)
     cluster.start(binaries)
+    had_streams = any(api["ApiKey"] == 88 for api in cluster.call(1, "ApiVersions", {})["ApiKeys"])
     cluster.run("topic create plain txn -p 3 -r 3")
     load = Load(cluster)
     cluster.stack.callback(load.done.set)
@@ -132,6 +149,9 @@ def upgrade(cluster: Cluster, old: Path, new: Path) -> None:
             cluster.rejoin(victim, binaries[victim])
         cluster.run(f"topic create step-{node} -p 1 -r 3")
         consumed += cluster.run("consume plain -g readers -o start -c 300")
+        # An older node could not read the records of a streams group.
+        answer = "NONE" if had_streams or node == NODES[-1] else "UNSUPPORTED_VERSION"
+        wait_for(f"{answer} for a new streams group", lambda answer=answer: answer in cluster.join_streams_groups(1))
         print(f"upgraded node {node} after {load.count} records", flush=True)
     load.finish()
     load.check("the group", consumed + cluster.run("consume plain -g readers -o start -e"))

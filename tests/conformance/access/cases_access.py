@@ -380,6 +380,33 @@ surveyed('survey/cluster-idempotent', lambda w: [entry(*THE_CLUSTER, IDEMPOTENT)
 surveyed('survey/everything', lambda w: [entry(kind, name, ALL) for kind, name in ((TOPIC, '*'), (GROUP, '*'), (TXN, '*'), THE_CLUSTER)])
 
 
+@case('streams/rights-of-an-application', deadline=60.0, alone=True)
+def streams(t):
+    w = World(t)
+    app = t.name('app')
+    changelogs = [f'{app}-a-changelog', f'{app}-b-changelog']
+    part = dict(SubtopologyId='0', SourceTopics=[w.topic], StateChangelogTopics=[dict(Name=name) for name in changelogs])
+    join = dict(GroupId=app, MemberId='m', RebalanceTimeoutMs=60000, ProcessId='p', Topology=dict(Subtopologies=[part]),
+                ActiveTasks=[], StandbyTasks=[], WarmupTasks=[])
+
+    def ask(*entries, creates=False):
+        w.clear()
+        if entries:
+            w.allow(*entries)
+        got = t.patiently(lambda: w.ask('StreamsGroupHeartbeat', 1, **join))
+        if creates:
+            t.until(lambda: all(map(t.exists, changelogs)))
+        described = w.ask('StreamsGroupDescribe', 1, GroupIds=[app], IncludeAuthorizedOperations=True)['Groups'][0]
+        return dict(heartbeat=err(got['ErrorCode']), denied=any('Unauthorized to CREATE' in s['StatusDetail'] for s in got['Status']),
+                    created=[t.exists(name) for name in changelogs], describe=[err(described['ErrorCode']), described['AuthorizedOperations']])
+    group = entry(GROUP, app, READ)
+    source = entry(TOPIC, w.topic, DESCRIBE)
+    own = entry(TOPIC, app, DESCRIBE, pattern=PREFIXED)
+    return dict(nothing=ask(), group=ask(group), source=ask(group, source), all_topics=ask(group, source, own),
+                create_one=ask(group, source, own, entry(TOPIC, changelogs[0], CREATE)),
+                create_all=ask(group, source, own, entry(TOPIC, app, CREATE, pattern=PREFIXED), creates=True), revoked=ask(group, source))
+
+
 @case('acls/which-can-be-made', alone=True)
 def made(t):
     w = World(t)
