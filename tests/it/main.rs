@@ -11,6 +11,7 @@ mod console;
 mod local;
 mod mirror;
 mod registry;
+mod rest;
 mod security;
 mod storage;
 #[path = "../support/mod.rs"]
