@@ -10,7 +10,7 @@ const DEFAULT_REGISTRY: &str = "default-registry";
 const NAME_LEN_MAX: usize = 255;
 /// In order of precedence.
 const ENDPOINT_VARIABLES: [&str; 2] = ["AWS_ENDPOINT_URL_GLUE", "AWS_ENDPOINT_URL"];
-/// The start of a region's name and its domain, where that is not `amazonaws.com`.
+/// Regions with these prefixes have another domain than `amazonaws.com`.
 const DOMAINS: [(&str, &str); 2] = [("cn-", "amazonaws.com.cn"), ("eusc-", "amazonaws.eu")];
 
 /// `glue://REGION[/REGISTRY]`
@@ -20,7 +20,7 @@ pub struct GlueAddress {
     pub registry: String,
 }
 
-/// Where requests are sent.
+/// The URL of the API, in the parts that a signed request needs.
 #[derive(Debug)]
 pub struct GlueEndpoint {
     /// The scheme, the host and the port.
