@@ -15,7 +15,7 @@ use crate::client::Topics;
 
 /// A poll reuses a probe that is younger than this, plus the period of page refreshes.
 const REUSE_TIME: Duration = Duration::from_secs(1);
-/// An older probe says nothing about the present.
+/// Pages do not show the result of an older probe.
 const AGE_MAX: Duration = Duration::from_secs(60);
 
 /// The time and the result of the last probe.

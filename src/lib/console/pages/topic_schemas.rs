@@ -20,7 +20,7 @@ pub struct TopicSchemas {
     pub warning: Option<String>,
 }
 
-/// What a topic shows about its keys or values. Schemas are given as the form names them.
+/// The schema that a topic expects of its keys or values, as the form names it.
 #[derive(Default)]
 pub enum Expected {
     #[default]
