@@ -85,7 +85,7 @@ impl Code {
 }
 
 impl RestError {
-    /// Says which part of a request the error is about.
+    /// Prefixes the message with the part of the request that has failed.
     pub fn within(self, place: impl std::fmt::Display) -> RestError {
         self.code.with(format!("{place}: {}", self.message))
     }

@@ -1,4 +1,4 @@
-//! Runs before routing: checks Host, Origin and the credentials, and answers CORS preflights. Adds
+//! Runs before routing: checks Host, Origin and the credentials, and serves CORS preflights. Adds
 //! headers to every response.
 
 use std::sync::Arc;

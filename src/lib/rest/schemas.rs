@@ -48,7 +48,7 @@ impl Resolved {
         self.serializer.schema().map(|schema| schema.schema_type())
     }
 
-    /// Fails if a request says that this schema has another type.
+    /// Fails unless the schema has the type that the request names.
     pub fn require_type(&self, expected: SchemaType) -> Result<()> {
         match self.schema_type() {
             Some(actual) if actual != expected => Err(Code::INVALID_SCHEMA

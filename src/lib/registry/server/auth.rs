@@ -6,8 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use axum::http::{HeaderMap, header};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -16,6 +14,7 @@ use super::error::{ApiError, ApiResult, Code};
 use super::grants::Grants;
 use super::lock;
 use crate::client::{Client, ClientConfig, ClientError, LoginMechanism, Password};
+use crate::net::http_server::credentials;
 
 /// How long reads rely on what the brokers have accepted and allowed.
 pub const CACHE_TTL: Duration = Duration::from_secs(60);
@@ -184,16 +183,8 @@ impl Caller {
 
 impl Credentials {
     fn parse(header: &str) -> Option<Credentials> {
-        let (scheme, value) = header.split_once(' ')?;
-        if scheme.eq_ignore_ascii_case("bearer") {
-            return Some(Credentials { user: None, secret: Password::new(value.trim()) });
-        }
-        if !scheme.eq_ignore_ascii_case("basic") {
-            return None;
-        }
-        let user_info = String::from_utf8(STANDARD.decode(value.trim()).ok()?).ok()?;
-        let (user, password) = user_info.split_once(':')?;
-        Some(Credentials { user: Some(user.to_owned()), secret: Password::new(password) })
+        let parsed = credentials::Credentials::parse(header)?;
+        Some(Credentials { user: parsed.user, secret: Password::new(parsed.secret) })
     }
 }
 

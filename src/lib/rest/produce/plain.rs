@@ -20,7 +20,7 @@ const PARAMS: [&str; 5] = ["key", "partition", "header", "copy_header", "value_s
 /// The `value_schema` that stores the body as it is, whatever the topic's other records are.
 const RAW: &str = "raw";
 
-/// What the query and the HTTP headers say about the records.
+/// The options from the query and the HTTP headers.
 #[derive(Default)]
 pub struct PlainRequest {
     has_lines: bool,

@@ -64,7 +64,7 @@ enum Strategy {
     TopicAndRecord,
 }
 
-/// What a delivery report says about a key or a value.
+/// The part of a delivery report for a key or a value.
 #[derive(Default, Serialize)]
 pub struct DataReport {
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]

@@ -54,7 +54,7 @@ impl TopicThread {
     fn receive(&mut self) -> bool {
         loop {
             self.jobs.extend(self.queue.try_iter());
-            // Nobody would learn that these records were written.
+            // A request that has disconnected or timed out is not written.
             self.jobs.retain(|job| !job.done.is_closed());
             if !self.jobs.is_empty() {
                 return true;
