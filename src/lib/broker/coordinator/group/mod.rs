@@ -61,8 +61,8 @@ pub use consumer::{
 pub use event::{
     AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, DescribedMember, Effect,
     EndTransaction, Event, Expulsion, Generation, GroupCoordinatorConfig, GroupError, GroupListing,
-    GroupState, GroupType, InstanceId, Join, JoinRejection, JoinReply, LeavingMember, MemberId,
-    MemberRef, Now, OffsetToCommit, Protocol, Reply, Sync, Ticket,
+    GroupState, InstanceId, Join, JoinRejection, JoinReply, LeavingMember, MemberId, MemberRef,
+    Now, OffsetToCommit, Protocol, Reply, Sync, Ticket,
 };
 pub use groups::Groups;
 pub use history::Rebalances;
