@@ -24,6 +24,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -44,7 +45,7 @@ const UNKNOWN_INSTANCE: Code = Code(40403);
 const INSTANCE_EXISTS: Code = Code(40902);
 const ILLEGAL_STATE: Code = Code(40903);
 
-/// The instances of all users.
+/// The instances of all users. Each has a thread.
 const INSTANCES_MAX: usize = 256;
 /// The requests that wait for one instance.
 const QUEUED_CALLS_MAX: usize = 16;
@@ -125,7 +126,11 @@ async fn create(
     let base_uri =
         format!("{}/consumers/{group_path}/instances/{name_path}", caller.proxy.base_url(&headers));
     let instance = Instance::new(client, group, settings, encoder);
-    tokio::spawn(instance.run(calls, caller.proxy.stopping()));
+    let stopping = caller.proxy.stopping();
+    // The compiler cannot prove that the futures of a `Source<'static>` are `Send`.
+    tokio::task::spawn_blocking(move || {
+        Handle::current().block_on(Box::pin(instance.run(calls, stopping)))
+    });
     Ok(media::json(media::V2, &json!({ "instance_id": name, "base_uri": base_uri })))
 }
 
