@@ -13,7 +13,8 @@ KINDS = ['ActiveTasks', 'StandbyTasks', 'WarmupTasks']
 
 
 def configure(t, group, configs):
-    resource = dict(ResourceType=GROUP_RESOURCE, ResourceName=group, Configs=[dict(Name=f'streams.{k}', Value=str(v)) for k, v in configs.items()])
+    entries = [dict(Name=f'streams.{k}', Value=str(v)) for k, v in configs.items()]
+    resource = dict(ResourceType=GROUP_RESOURCE, ResourceName=group, Configs=entries)
     return err(t.call('IncrementalAlterConfigs', 1, Resources=[resource])['Responses'][0]['ErrorCode'])
 
 
@@ -62,7 +63,8 @@ class Member:
     def send(self, **fields):
         body = dict(GroupId=self.group, MemberId=self.id, MemberEpoch=self.epoch, InstanceId=self.fields.get('InstanceId')) | self.owned
         if fields.get('MemberEpoch', self.epoch) == 0:
-            body |= dict(RebalanceTimeoutMs=60000, Topology=self.topology, ProcessId=self.id, ClientTags=[]) | dict.fromkeys(KINDS, []) | self.fields
+            body |= dict(RebalanceTimeoutMs=60000, Topology=self.topology, ProcessId=self.id, ClientTags=[])
+            body |= dict.fromkeys(KINDS, []) | self.fields
         self.last = self.t.call('StreamsGroupHeartbeat', self.version, **body | fields)
         return self.last
 
@@ -119,10 +121,12 @@ def _(t):
     def ask(**fields):
         got = Member(t, t.group(), topology(part('0', topic))).send(**fields)
         return [err(got['ErrorCode']), got['ErrorMessage'] is not None]
-    return dict(good=ask(), empty_group=ask(GroupId=''), empty_member=ask(MemberId=''), empty_instance=ask(InstanceId=''), empty_rack=ask(RackId=''),
+    return dict(good=ask(), empty_group=ask(GroupId=''), empty_member=ask(MemberId=''),
+                empty_instance=ask(InstanceId=''), empty_rack=ask(RackId=''),
                 no_timeout=ask(RebalanceTimeoutMs=-1), no_topology=ask(Topology=None), null_tasks=ask(ActiveTasks=None),
                 active=ask(ActiveTasks=one), standby=ask(StandbyTasks=one), warmup=ask(WarmupTasks=one), epoch_minus_3=ask(MemberEpoch=-3),
-                static_leave_without_instance=ask(MemberEpoch=-2), unknown_group=ask(MemberEpoch=5), leave_unknown_group=ask(MemberEpoch=-1))
+                static_leave_without_instance=ask(MemberEpoch=-2), unknown_group=ask(MemberEpoch=5),
+                leave_unknown_group=ask(MemberEpoch=-1))
 
 
 @case('streams/topology-refused')
@@ -147,7 +151,8 @@ def _(t):
     def ask(**fields):
         return err(member.send(**fields)['ErrorCode'])
     return dict(good=ask(), unknown_member=ask(MemberId='nobody'), newer=ask(MemberEpoch=member.epoch + 1),
-                leave_unknown=ask(MemberId='nobody', MemberEpoch=-1), topology_again=ask(Topology=member.topology), some_tasks=ask(StandbyTasks=None),
+                leave_unknown=ask(MemberId='nobody', MemberEpoch=-1), topology_again=ask(Topology=member.topology),
+                some_tasks=ask(StandbyTasks=None),
                 unknown_subtopology=ask(ActiveTasks=[dict(SubtopologyId='9', Partitions=[0])]),
                 unknown_partition=ask(ActiveTasks=[dict(SubtopologyId='0', Partitions=[9])]), again=ask(),
                 rejoin=[member.beat(MemberEpoch=0), tasks(member.last['ActiveTasks'])])
@@ -193,8 +198,8 @@ def _(t):
     first = member.statuses()
     settle(t, member)
     parts = sorted(describe(t, member.group)['Topology']['Subtopologies'], key=lambda x: x['SubtopologyId'])
-    shown = [[[x['Partitions'], x['ReplicationFactor'], x['TopicConfigs']] for x in p['RepartitionSourceTopics'] + p['StateChangelogTopics']]
-             for p in parts]
+    shown = [[[x['Partitions'], x['ReplicationFactor'], x['TopicConfigs']]
+              for x in p['RepartitionSourceTopics'] + p['StateChangelogTopics']] for p in parts]
     return dict(first=first, partitions=[len(t.metadata(name)['Partitions']) for name in (middle, fixed, changelog)], tasks=member.held(),
                 policy=configs_of(t, TOPIC_RESOURCE, changelog)['cleanup.policy'], described=shown)
 
@@ -289,7 +294,8 @@ def _(t):
     plain = topology(part('0', t.topic()))
 
     def ask(version, *tags):
-        member = Member(t, new_group(t, {'rack.aware.assignment.tags': 'zone'}), plain, version, ClientTags=[dict(Key=k, Value='a') for k in tags])
+        group = new_group(t, {'rack.aware.assignment.tags': 'zone'})
+        member = Member(t, group, plain, version, ClientTags=[dict(Key=k, Value='a') for k in tags])
         settle(t, member)
         return [member.statuses(), member.held()]
     return dict(v0=ask(0), v1=ask(1), tagged=ask(1, 'zone'))
@@ -339,10 +345,12 @@ def _(t):
         return t.commit(group, topic, 5, member=member_id, generation=epoch, version=version)
 
     def fetch(member_id, epoch):
-        return err(t.call('OffsetFetch', 9, Groups=[dict(GroupId=group, MemberId=member_id, MemberEpoch=epoch, Topics=None)])['Groups'][0]['ErrorCode'])
+        got = t.call('OffsetFetch', 9, Groups=[dict(GroupId=group, MemberId=member_id, MemberEpoch=epoch, Topics=None)])
+        return err(got['Groups'][0]['ErrorCode'])
     deleted = t.call('OffsetDelete', 0, GroupId=group, Topics=[dict(Name=topic, Partitions=[dict(PartitionIndex=0)])])
     out = dict(good=commit(), newer=commit(epoch=member.epoch + 1), older=commit(epoch=0), stranger=commit('nobody'), admin=commit('', -1),
-               v8=commit(version=8), fetch=[fetch(member.id, member.epoch), fetch(member.id, member.epoch + 1), fetch('nobody', 1), fetch(None, -1)],
+               v8=commit(version=8),
+               fetch=[fetch(member.id, member.epoch), fetch(member.id, member.epoch + 1), fetch('nobody', 1), fetch(None, -1)],
                delete=err(deleted['Topics'][0]['Partitions'][0]['ErrorCode']))
     member.beat(MemberEpoch=-1)
     return out | dict(admin_when_empty=commit('', -1), committed=t.committed(group, topic))
@@ -356,7 +364,8 @@ def _(t):
     topics = [dict(Name=topic, TopicId=t.topic_id(topic), Partitions=[dict(PartitionIndex=0, CommittedOffset=3)])]
 
     def commit(member_id, generation):
-        body = dict(TransactionalId=txn, GroupId=member.group, ProducerId=pid, ProducerEpoch=epoch, GenerationId=generation, MemberId=member_id)
+        body = dict(TransactionalId=txn, GroupId=member.group, ProducerId=pid, ProducerEpoch=epoch,
+                    GenerationId=generation, MemberId=member_id)
         return [err(t.call('TxnOffsetCommit', v, Topics=topics, **body)['Topics'][0]['Partitions'][0]['ErrorCode']) for v in (5, 6)]
     return dict(good=commit(member.id, member.epoch), newer=commit(member.id, member.epoch + 1), older=commit(member.id, 0),
                 stranger=commit('nobody', member.epoch), no_member=commit('', -1), end=t.end(txn, pid, epoch, version=5))
@@ -393,7 +402,8 @@ def _(t):
 @case('streams/configs')
 def _(t):
     values = {
-        'session.timeout.ms': [44999, 45000, 60000, 60001], 'heartbeat.interval.ms': [0, 5000, 15000, 15001], 'num.standby.replicas': [-1, 2, 3],
+        'session.timeout.ms': [44999, 45000, 60000, 60001], 'heartbeat.interval.ms': [0, 5000, 15000, 15001],
+        'num.standby.replicas': [-1, 2, 3],
         'initial.rebalance.delay.ms': [-1, 0], 'assignment.interval.ms': [-1, 0, 15000, 15001], 'assignor.name': ['sticky', 'other'],
         'rack.aware.assignment.tags': ['', 'a,b', 'a,a'], 'task.offset.interval.ms': [14999, 15000], 'num.warmup.replicas': [20, 21],
         'acceptable.recovery.lag': [-1, 0], 'assignor.offload.enable': ['false'], 'nonsense': [1]}
