@@ -39,9 +39,12 @@ pub struct Resolved {
     pub version: Option<i32>,
 }
 
-/// By the digest of the subject and the [`SchemaRef`], each with its time of expiry.
+/// By the digest of the subject and the [`SchemaRef`].
 #[derive(Default)]
-pub struct SchemaCache(Mutex<HashMap<[u8; 32], (Instant, Arc<Resolved>)>>);
+pub struct SchemaCache(Mutex<HashMap<[u8; 32], Cached>>);
+
+/// A schema with its time of expiry.
+type Cached = (Instant, Arc<Resolved>);
 
 impl Resolved {
     pub fn schema_type(&self) -> Option<SchemaType> {
