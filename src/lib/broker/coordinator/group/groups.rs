@@ -268,7 +268,7 @@ impl Groups {
         self.history.of(group)
     }
 
-    /// Validates an offset fetch. A member of a consumer or streams group must use its current epoch.
+    /// Validates an offset fetch. A member with a member epoch must use its current one.
     pub fn may_fetch(&self, member_ref: &MemberRef) -> Result<(), GroupError> {
         let membership = self.groups.get(&member_ref.group).and_then(Group::membership);
         membership.map_or(Ok(()), |membership| {

@@ -16,8 +16,8 @@
 //! | Empty | Dead | The group is deleted or expires. It is removed once its tombstone is committed |
 //!
 //! In a *consumer* group (KIP-848), the coordinator computes the assignment. See `consumer/`.
-//! In a *streams* group (KIP-1071), it assigns the tasks of a topology. See `streams/`. What the two
-//! have in common is in `membership/`.
+//! In a *streams* group (KIP-1071), it assigns the tasks of a topology. See `streams/`. What the
+//! two have in common is in `membership/`.
 
 mod cluster;
 mod event;

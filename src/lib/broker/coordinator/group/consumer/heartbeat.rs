@@ -109,12 +109,14 @@ pub enum InvalidHeartbeat {
     Topology,
     /// A topology subscribes to a regex.
     #[error(
-        "A streams group cannot read topics by a regular expression: name them, or set group.protocol=classic."
+        "A streams group cannot read topics by a regular expression: name them, or set \
+         group.protocol=classic."
     )]
     SourceRegex,
     /// A joining member's topology is not the group's.
     #[error(
-        "The group has another topology, which cannot be updated: stop all instances and delete the group, or use a new application.id. Deleting a group deletes its offsets."
+        "The group has another topology, which cannot be updated: stop all instances and delete \
+         the group, or use a new application.id. Deleting a group deletes its offsets."
     )]
     TopologyChanged,
     /// The client tags exceed their limit.

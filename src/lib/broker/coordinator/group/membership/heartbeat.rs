@@ -51,7 +51,7 @@ pub(in super::super) struct MemberUpdate<M> {
     pub(in super::super) id: MemberId,
     /// The former metadata, if the request has changed it.
     pub(in super::super) previous: Option<M>,
-    /// Whether the member gave up its own entry, and with it its target, to replace a static member.
+    /// Whether the member gave up its own entry and target to replace a static member.
     pub(in super::super) replaced_own_entry: bool,
 }
 

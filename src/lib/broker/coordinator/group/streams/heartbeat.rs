@@ -26,8 +26,8 @@ use crate::types::{GroupId, Tick};
 const QUICK_INTERVAL_MS: u64 = 100;
 const QUICK_FOR_MS: u64 = 3_000;
 
-/// The heartbeat interval while source topics are missing. It is Kafka's default, because the client
-/// fails once they have been missing for two intervals.
+/// The heartbeat interval while source topics are missing. It is Kafka's default, because the
+/// client fails once they have been missing for two intervals.
 const MISSING_SOURCE_INTERVAL_MS: u64 = 5_000;
 
 /// The response to a heartbeat.

@@ -118,7 +118,7 @@ impl Layout {
         Ok(())
     }
 
-    /// Returns the internal topics that do not exist, and checks the partition counts of the others.
+    /// Returns the missing internal topics, and checks the partition counts of the others.
     fn missing_internal_topics(
         &self,
         topology: &Topology,

@@ -55,7 +55,7 @@ pub(super) struct Streams {
     /// The inputs of the current group epoch.
     inputs: AssignmentInputs,
     epoch_started_at: Tick,
-    /// The first member that asked to stop the application. It is forgotten when the group is empty.
+    /// The first member that asked to stop the application. An empty group forgets it.
     shutdown_by: Option<MemberId>,
     /// The version of the map from endpoints to partitions. Members send the one that they have.
     endpoints_epoch: i32,

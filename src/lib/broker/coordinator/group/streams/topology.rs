@@ -38,7 +38,8 @@ pub enum InvalidTopology {
     CopartitionIndex,
     /// The partition count of a repartition topic cannot be derived.
     #[error(
-        "A repartition topic has no partition count, and no source topic leads to it: set the count, or write to the topic."
+        "A repartition topic has no partition count, and no source topic leads to it: set the \
+         count, or write to the topic."
     )]
     UnreachableRepartitionTopic,
 }
