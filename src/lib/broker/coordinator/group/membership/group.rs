@@ -1,5 +1,5 @@
-//! What a group does with its membership, whatever the protocol: members that leave, timers, and
-//! the conversion of an empty group.
+//! The handlers that consumer groups and streams groups share: members that leave, timers,
+//! and the conversion of an empty group.
 
 use std::collections::BTreeMap;
 

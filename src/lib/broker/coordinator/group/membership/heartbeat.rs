@@ -46,7 +46,7 @@ pub(in super::super) enum MemberLookup {
     },
 }
 
-/// What a request has changed about its member.
+/// The changes that a request has made to its member.
 pub(in super::super) struct MemberUpdate<M> {
     pub(in super::super) id: MemberId,
     /// The former metadata, if the request has changed it.

@@ -101,7 +101,7 @@ impl<P: GroupProtocol> Member<P> {
     }
 }
 
-/// What a member can be assigned: a partition or a task.
+/// The unit of an assignment: a partition or a task.
 pub(in super::super) trait Unit: Clone + Debug + Ord {
     /// Whether only one member may own it.
     fn is_exclusive(&self) -> bool;

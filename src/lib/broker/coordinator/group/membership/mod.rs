@@ -33,13 +33,13 @@ pub(super) use log::{Part, RecordKey, member_tombstones};
 pub use member::{Current, State};
 pub(super) use member::{Goal, Member, Owners, Reported, Unit};
 
-/// What distinguishes one type of group. A value is the group's protocol-specific state.
+/// The rules of one type of group. A value is the group's protocol-specific state.
 pub(super) trait GroupProtocol: Debug + Default + Sized {
-    /// What members are assigned.
+    /// The unit of an assignment.
     type Unit: Unit;
-    /// What the log stores about a member.
+    /// A member's stored metadata.
     type Metadata: Clone + Debug + Default;
-    /// What the coordinator knows about a member until a failover.
+    /// A member's in-memory state, which a failover loses.
     type Transient: Debug + Default;
 
     const TYPE: GroupType;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use super::task::{Role, Task};
 use crate::protocol::api::k88_streams_group_heartbeat::TaskOffset;
 
-/// What the assignor knows about a subtopology.
+/// A subtopology as input to the assignor.
 pub(super) struct SubtopologySpec {
     pub(super) id: Arc<str>,
     pub(super) tasks_count: i32,
@@ -19,7 +19,7 @@ pub(super) struct SubtopologySpec {
     pub(super) is_stateful: bool,
 }
 
-/// What the assignor knows about a member.
+/// A member as input to the assignor.
 pub(super) struct MemberSpec<'a> {
     pub(super) process: &'a str,
     pub(super) previous: &'a BTreeSet<Task>,

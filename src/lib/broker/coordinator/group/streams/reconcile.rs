@@ -83,7 +83,7 @@ fn swap_roles(current: &mut Current<Task>, target: &BTreeSet<Task>) {
 }
 
 /// Counts a reported standby task as active if the member has been given it as that. The response
-/// with the promotion was lost or is still under way.
+/// with the promotion was lost or is still in flight.
 pub(super) fn with_promotions(
     reported: &BTreeSet<Task>,
     current: &Current<Task>,

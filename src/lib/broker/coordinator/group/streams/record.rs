@@ -41,7 +41,7 @@ pub struct StreamsGroupRecord {
     pub inputs: AssignmentInputs,
 }
 
-/// What an assignment depends on, apart from the members.
+/// The inputs of an assignment, apart from the members.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AssignmentInputs {
     /// A hash of the ids and partition counts of the topology's topics.
@@ -69,7 +69,7 @@ pub struct StreamsMemberRecord {
     pub topology_epoch: i32,
     /// The instance of the application. Each of its threads is a member.
     pub process: String,
-    /// Where the process serves interactive queries.
+    /// The address at which the process serves interactive queries.
     pub endpoint: Option<Endpoint>,
     /// The client tags.
     pub tags: Vec<KeyValue>,

@@ -84,7 +84,7 @@ impl StreamsHeartbeat {
     /// Merges the request into the member's stored metadata.
     pub(super) fn merge_into(&self, known: &StreamsMemberRecord) -> StreamsMemberRecord {
         let request = &self.request;
-        // A member without an endpoint says so by omitting it when it joins.
+        // A join without an endpoint removes the stored one.
         let known_endpoint = known.endpoint.as_ref().filter(|_| request.topology.is_none());
         StreamsMemberRecord {
             instance: self.instance().or_else(|| known.instance.clone()),

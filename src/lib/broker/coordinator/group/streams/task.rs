@@ -12,11 +12,11 @@ pub struct Task {
     pub subtopology: Arc<str>,
     /// The partition of the subtopology's input topics.
     pub partition: i32,
-    /// What the member does with it.
+    /// Whether it is active or standby.
     pub role: Role,
 }
 
-/// What a member does with a task.
+/// The role in which a member runs a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
     /// It processes the input.
