@@ -59,7 +59,7 @@ enum Api {
 impl Api {
     fn new(config: &RegistryConfig) -> Result<Api> {
         if let Some(address) = GlueAddress::parse(config.url()) {
-            return Ok(Api::Glue(Box::new(GlueClient::new(address, config)?)));
+            return Ok(Api::Glue(Box::new(GlueClient::new(address, &config.client)?)));
         }
         let http = HttpClient::with_proxy(
             config.endpoints(),

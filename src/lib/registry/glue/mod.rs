@@ -11,9 +11,8 @@ use serde_json::{Value, json};
 pub(super) use self::address::{GlueAddress, SCHEME};
 use self::transport::Transport;
 use super::model::{integer, string};
-use super::{
-    GlueErrorKind, Guid, RegistryConfig, RegistryError, SchemaText, SubjectVersion, Version,
-};
+use super::{GlueErrorKind, Guid, RegistryError, SchemaText, SubjectVersion, Version};
+use crate::client::ClientConfig;
 use crate::schema::{Origin, ResolvedReference, Schema, SchemaType};
 use crate::types::visible;
 
@@ -48,7 +47,8 @@ pub(super) struct GlueClient {
 }
 
 impl GlueClient {
-    pub fn new(address: GlueAddress, config: &RegistryConfig) -> Result<GlueClient> {
+    /// Uses the TLS and AWS properties and the proxy of `config`.
+    pub fn new(address: GlueAddress, config: &ClientConfig) -> Result<GlueClient> {
         Ok(GlueClient { transport: Transport::new(&address, config)?, address })
     }
 

@@ -7,12 +7,12 @@ use serde_json::Value;
 
 use super::address::{GlueAddress, GlueEndpoint};
 use crate::client::sasl::aws::{AwsCredentials, SigningScope};
-use crate::client::{CredentialSource, Password};
+use crate::client::{ClientConfig, CredentialSource, Password};
 use crate::net::blocking::block_on;
 use crate::net::http_client::{
     HttpBody, HttpClient, HttpEndpoint, HttpPolicy, HttpRequest, HttpResponse, Method,
 };
-use crate::registry::{GlueErrorKind, RegistryConfig, RegistryError};
+use crate::registry::{GlueErrorKind, RegistryError};
 use crate::types::{backoff, visible};
 
 const CONTENT_TYPE: &str = "application/x-amz-json-1.1";
@@ -34,7 +34,7 @@ pub struct Transport {
 }
 
 impl Transport {
-    pub fn new(address: &GlueAddress, config: &RegistryConfig) -> Result<Self, RegistryError> {
+    pub fn new(address: &GlueAddress, config: &ClientConfig) -> Result<Self, RegistryError> {
         let url = address.url();
         let endpoint = address.endpoint();
         let endpoint = endpoint
@@ -44,12 +44,12 @@ impl Transport {
             HttpEndpoint { url: endpoint.origin.clone(), headers: Vec::new(), is_local: false };
         let http = HttpClient::with_proxy(
             vec![origin],
-            &config.client.security.tls_client(),
+            &config.security.tls_client(),
             HTTP_POLICY,
-            config.client.route.proxy.as_ref(),
+            config.route.proxy.as_ref(),
         );
         let http = http.map_err(|error| RegistryError::unreachable(&url, &error))?;
-        let credentials = config.client.security.credential_source.clone();
+        let credentials = config.security.credential_source.clone();
         Ok(Transport { url, region: address.region.clone(), endpoint, http, credentials })
     }
 

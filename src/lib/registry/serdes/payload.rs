@@ -1,10 +1,10 @@
 //! Converts one payload, with the special cases for schemas that are a single string or Avro's
 //! `bytes`.
 
+use prost_reflect::prost::{decode_length_delimiter, encode_length_delimiter};
 use serde_json::Value;
 use siphasher::sip128::SipHasher13;
 
-use super::prefix::{read_count, write_count};
 use crate::registry::{RegistryClient, SchemaText};
 use crate::schema::{Anomaly, DataError, DecodeOptions, Scalars, Schema, SchemaType};
 
@@ -161,4 +161,16 @@ pub(super) fn redact(error: &DataError, schema: Option<&Schema>) -> String {
     } else {
         format!("expected {}", error.expected)
     }
+}
+
+/// Reads a zigzag varint that must not be negative.
+pub(super) fn read_count(input: &mut &[u8]) -> Option<usize> {
+    decode_length_delimiter(input)
+        .ok()
+        .filter(|zigzag| zigzag.is_multiple_of(2))
+        .map(|zigzag| zigzag / 2)
+}
+
+pub(super) fn write_count(out: &mut Vec<u8>, count: usize) {
+    encode_length_delimiter(count * 2, out).expect("a Vec grows as needed");
 }

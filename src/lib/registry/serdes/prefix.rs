@@ -10,10 +10,8 @@
 
 use std::fmt;
 
-use prost_reflect::prost::{decode_length_delimiter, encode_length_delimiter};
-
 use super::glue;
-use super::payload::PayloadCodec;
+use super::payload::{PayloadCodec, read_count, write_count};
 use crate::registry::client::optional;
 use crate::registry::{Guid, RegistryClient, RegistryError, SchemaText};
 use crate::schema::DataError;
@@ -126,16 +124,4 @@ pub(super) fn write(id: i32, indexes: Option<&[usize]>) -> Vec<u8> {
         }
     }
     prefix
-}
-
-/// Reads a zigzag varint that must not be negative.
-pub(super) fn read_count(input: &mut &[u8]) -> Option<usize> {
-    decode_length_delimiter(input)
-        .ok()
-        .filter(|zigzag| zigzag.is_multiple_of(2))
-        .map(|zigzag| zigzag / 2)
-}
-
-pub(super) fn write_count(out: &mut Vec<u8>, count: usize) {
-    encode_length_delimiter(count * 2, out).expect("a Vec grows as needed");
 }

@@ -126,8 +126,9 @@ impl Options {
             pipeline.show_edits(Map::parse(code)?);
         }
         args.pipeline.find_registry(&mut pipeline, ctx)?;
+        let prints_lines = matches!(layout, Layout::Plain { .. });
         Ok(Options {
-            schema_hint: SchemaHint::new(args, &layout, &pipeline, ctx.out),
+            schema_hint: SchemaHint::new(args, prints_lines, &pipeline, ctx.out),
             topics,
             subscription,
             regex: args.regex,

@@ -6,7 +6,6 @@ use klog::internal::registry::serdes::{RecordPart, has_glue_header};
 use klog::internal::tools::read::pipeline::Pipeline;
 
 use super::args::ConsumeArgs;
-use super::options::Layout;
 use crate::output::Output;
 
 /// Only the first records are looked at, so that the others cost nothing.
@@ -21,8 +20,8 @@ pub struct SchemaHint {
 
 impl SchemaHint {
     /// The hint applies to lines of values for which the user has chosen no form.
-    pub fn new(args: &ConsumeArgs, layout: &Layout, pipeline: &Pipeline, out: Output) -> Self {
-        let is_unspecified = matches!(layout, Layout::Plain { .. })
+    pub fn new(args: &ConsumeArgs, prints_lines: bool, pipeline: &Pipeline, out: Output) -> Self {
+        let is_unspecified = prints_lines
             && pipeline.decodings.value.is_none()
             && args.jq.is_none()
             && args.map.is_none()

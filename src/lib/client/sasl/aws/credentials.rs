@@ -10,7 +10,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{AwsConfig, signature, variable};
+use super::{AwsConfig, variable};
 use crate::client::sasl::cache::Secret;
 use crate::client::sasl::command::{Invocation, SecretCommand};
 use crate::client::sasl::error::no_token;
@@ -83,14 +83,6 @@ impl AwsCredentials {
         let (credentials, _) = parse_output(output.text.reveal())
             .expect("the output was checked before it was cached");
         Ok(AwsCredentials { output: Some(output), ..credentials })
-    }
-
-    /// Removes the session token from a server's message.
-    pub fn redact(&self, message: &str) -> String {
-        match self.session_token.as_ref().map(Password::reveal) {
-            Some(token) => message.replace(token, "…").replace(&signature::encode(token), "…"),
-            None => message.to_owned(),
-        }
     }
 
     fn new(

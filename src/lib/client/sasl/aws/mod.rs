@@ -46,6 +46,16 @@ impl AwsConfig {
     }
 }
 
+impl AwsCredentials {
+    /// Removes the session token from a server's message.
+    pub fn redact(&self, message: &str) -> String {
+        match self.session_token.as_ref().map(|token| token.reveal()) {
+            Some(token) => message.replace(token, "…").replace(&signature::encode(token), "…"),
+            None => message.to_owned(),
+        }
+    }
+}
+
 impl IamSigner {
     /// Finds the region and the credentials for the broker at `address` (`host:port`).
     pub async fn new(address: &str, source: &CredentialSource) -> Result<IamSigner, ClientError> {
