@@ -153,9 +153,7 @@ fn register(instances: &Instances, key: InstanceKey) -> Result<mpsc::Receiver<(C
 }
 
 fn random_name() -> String {
-    let mut bytes = [0; 16];
-    crate::host::random::fill(&mut bytes);
-    format!("rest-consumer-{}", hex::encode(bytes))
+    format!("rest-consumer-{:032x}", fastrand::u128(..))
 }
 
 /// Bounds the memory of one of many readers.
