@@ -32,8 +32,8 @@ pub const FAILED: u8 = 1;
 /// The exit status for an invalid command line.
 pub const USAGE: u8 = 2;
 /// The hint for the code `no_registry`.
-pub const NO_REGISTRY_HINT: &str = "pass --registry URL, set KLOG_SCHEMA_REGISTRY_URL, or start a \
-     local cluster with '--with registry'";
+pub const NO_REGISTRY_HINT: &str = "pass --registry URL (for AWS Glue, glue://REGION/REGISTRY), \
+     set KLOG_SCHEMA_REGISTRY_URL, or start a local cluster with '--with registry'";
 
 /// The hint for the code `read_only`.
 const READ_ONLY_HINT: &str = "the profile was saved with --read-only, which also rules out consumer groups; use another profile";
