@@ -1,8 +1,13 @@
 //! AWS Glue Schema Registry, as a mock. `tests/clients/glue` checks the format and the signatures.
 
+use std::process::Command;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
 use crate::support::Node;
+use crate::support::console::Console;
 use crate::support::mock_http::MockServer;
 use crate::support::sandbox::{CommandOutput, Sandbox};
 
@@ -42,7 +47,12 @@ impl Scene {
     }
 
     fn run_with_input(&self, words: &str, input: &str) -> CommandOutput {
-        let mut command = assert_cmd::Command::new(env!("CARGO_BIN_EXE_klog"));
+        let output = assert_cmd::Command::from_std(self.command(words)).write_stdin(input).output();
+        CommandOutput::from_output(&output.unwrap())
+    }
+
+    fn command(&self, words: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_klog"));
         let home = self.sandbox.path("");
         command.env_clear().env("HOME", &home).current_dir(&home).envs([
             ("AWS_ENDPOINT_URL", self.glue.url.as_str()),
@@ -55,8 +65,8 @@ impl Scene {
         if let Some(node) = &self.node {
             command.args(["-b", node.address()]);
         }
-        let output = command.args(words.split(' ')).write_stdin(input).output();
-        CommandOutput::from_output(&output.unwrap())
+        command.args(words.split(' '));
+        command
     }
 
     #[track_caller]
@@ -245,12 +255,41 @@ fn copies_and_backups_keep_the_bytes() {
 }
 
 #[test]
+fn console_decodes_and_encodes_behind_its_token() {
+    const CONSOLE_TOKEN: &str = "0123456789abcdef";
+    let scene = Scene::with_broker();
+    scene.store("t", &[ZLIB]);
+    let mut command = scene.command(&format!("console --listen 127.0.0.1:0 {GLUE}"));
+    command.env("KLOG_CONSOLE_TOKEN", CONSOLE_TOKEN);
+    let console = Console::spawn(command);
+    let (_, reply) = console.send("POST", "/login", &format!("token={CONSOLE_TOKEN}"));
+    let reply: Value = reply.parse().unwrap();
+    let user_info = STANDARD.encode(format!("browser:{}", reply["secret"].as_str().unwrap()));
+    let header = format!("Authorization: Basic {user_info}");
+
+    for (path, text) in [
+        ("/topics/t/records/0/0", format!("version {UUID}")),
+        ("/topics/t/produce?partition=0&offset=0", format!("guid:{UUID}")),
+        ("/schemas/show?name=t", UUID.to_owned()),
+    ] {
+        let (status, page) = console.exchange("GET", path, &header, "");
+        assert!(status == 200 && page.contains(&text), "{path}: {page}");
+    }
+    for schema in [String::new(), format!("guid:{UUID}")] {
+        let value = format!("value_encoding=schema&value_schema={schema}&value={{\"id\":1}}");
+        let form = format!("topic=t&key=&key_encoding=null&{value}");
+        let (status, page) = console.exchange("POST", "/produce", &header, &form);
+        assert_eq!(status, 200, "{page}");
+    }
+    assert_eq!(scene.stored("t"), [ZLIB, PLAIN, PLAIN]);
+}
+
+#[test]
 fn piped_values_with_a_schema_id_get_one_hint() {
     let scene = Scene::with_broker();
     let hints_count = |topic: &str, flags: &str| {
-        let mut command = scene.sandbox.command(&["-b", scene.node.as_ref().unwrap().address()]);
         let words = format!("consume {topic} -o beginning -e{flags}");
-        let output = command.args(words.split(' ')).output().unwrap();
+        let output = scene.command(&words).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         (String::from_utf8_lossy(&output.stderr).matches("-s auto").count(), output.stdout)
     };
