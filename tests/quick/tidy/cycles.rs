@@ -23,8 +23,8 @@ const KNOWN_CYCLES: &[(&str, usize)] = &[
     // Records, commands and the image contain each other's types, and `decide` calls the rules,
     // which take its context.
     ("broker::controller::image", 19),
-    // A group converts between the two protocols, and each step continues after its append.
-    ("broker::coordinator::group::state", 16),
+    // A group converts between the protocols, and each step continues after its append.
+    ("broker::coordinator::group::state", 11),
     // Each facade calls its simulated twin, which implements the facade's traits or spawns tasks.
     ("host::net", 2),
     ("host::task", 7),

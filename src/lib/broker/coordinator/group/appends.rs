@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
-use super::event::{AppendId, EndTransaction, Generation, MemberId, Reply, Ticket};
+use super::event::{AppendId, EndTransaction, Reply, Ticket};
+use super::ids::{Generation, MemberId};
 use super::join::StaticRejoin;
-use super::offsets::Committed;
-use super::record::Record;
+use super::record::{Committed, Record};
 use crate::types::{GroupId, TopicPartition};
 
 /// The action to take when an append commits or fails.

@@ -1,15 +1,14 @@
 //! Converts records to and from Kafka's keys and values in `__consumer_offsets`.
 //!
 //! This file converts offsets and classic groups, whose formats are in `protocol/group_records.rs`. The
-//! records of other groups are converted in `consumer/record.rs` and `streams/record.rs`.
+//! records of other groups are converted in `consumer/codec.rs` and `streams/record.rs`.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::event::{Generation, InstanceId, MemberId};
-use super::offsets::Committed;
-use super::record::{GroupRecord, MemberRecord, Record};
+use super::ids::{Generation, InstanceId, MemberId};
+use super::record::{Committed, GroupRecord, MemberRecord, Record};
 use super::{consumer, streams};
 use crate::protocol::codec::DecodeError;
 use crate::protocol::group_records::{
@@ -53,7 +52,9 @@ impl Record {
     pub fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Option<Record>, DecodeError> {
         match GroupRecordKey::decode(key)? {
             None => match consumer::decode(key, value)? {
-                None => streams::decode(key, value),
+                None => {
+                    Ok(streams::decode(key, value)?.map(|(group, it)| Record::Streams(group, it)))
+                }
                 record => Ok(record),
             },
             Some(GroupRecordKey::Group(key)) => {

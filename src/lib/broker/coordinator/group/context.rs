@@ -4,10 +4,10 @@
 use super::appends::{Appends, Completion};
 use super::cluster::ClusterView;
 use super::event::{
-    AppendId, Effect, EndTransaction, Expulsion, GroupCoordinatorConfig, MemberId, Now, Reply,
-    Ticket,
+    AppendId, Effect, EndTransaction, Expulsion, GroupCoordinatorConfig, Now, Reply, Ticket,
 };
 use super::history::History;
+use super::ids::MemberId;
 use super::record::Record;
 use super::streams::StreamsRecord;
 use super::timers::Timers;

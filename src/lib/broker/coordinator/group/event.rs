@@ -1,76 +1,17 @@
 //! The interface of the group coordinator: its input events, replies, effects and errors.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::cluster::ClusterView;
-use super::consumer::{
-    Assignor, ConsumerHeartbeat, ConsumerHeartbeatReply, InvalidHeartbeat, MigrationPolicy,
-};
-use super::offsets::Committed;
-use super::record::Record;
+use super::consumer::{Assignor, ConsumerHeartbeat, ConsumerHeartbeatReply};
+use super::heartbeat::InvalidHeartbeat;
+use super::ids::{Generation, InstanceId, MemberId, Protocol};
+use super::record::{Committed, Record};
 use super::streams::{InvalidTopology, StreamsHeartbeat, StreamsHeartbeatReply};
 use crate::types::{GroupId, Tick, TopicId, TopicName, TopicPartition, WallMs};
-
-macro_rules! text {
-    ($(#[$meta:meta])* $name:ident) => {
-        $(#[$meta])*
-        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub struct $name(Arc<str>);
-
-        impl $name {
-            /// Wraps a string.
-            pub fn new(text: &str) -> $name {
-                $name(text.into())
-            }
-
-            /// The text.
-            pub fn as_str(&self) -> &str {
-                &self.0
-            }
-        }
-
-        impl fmt::Display for $name {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&self.0)
-            }
-        }
-    };
-}
-
-text! {
-    /// A member id. It is never empty: the empty string on the wire becomes `None`.
-    MemberId
-}
-text! {
-    /// The id that a static member is configured with (`group.instance.id`, KIP-345). It is not
-    /// validated.
-    InstanceId
-}
-
-/// The generation of a classic group, or an epoch of a consumer group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Generation(i32);
-
-impl Generation {
-    /// Returns `None` for a negative number, which means "not a member" on the wire.
-    pub fn new(number: i32) -> Option<Generation> {
-        (number >= 0).then_some(Generation(number))
-    }
-
-    /// Returns the number, which is never negative.
-    pub fn get(self) -> i32 {
-        self.0
-    }
-
-    /// Returns the next generation, wrapping to 1 on overflow.
-    pub fn next(self) -> Generation {
-        Generation(self.0.checked_add(1).unwrap_or(1))
-    }
-}
 
 /// The current time on both clocks.
 #[derive(Clone, Copy, Debug, Default)]
@@ -115,6 +56,15 @@ pub struct GroupCoordinatorConfig {
     pub offset_metadata_len_max: usize,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: u64,
+}
+
+/// The migrations that are allowed for groups with members (`group.consumer.migration.policy`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MigrationPolicy {
+    /// From the classic protocol to the consumer protocol.
+    pub upgrades: bool,
+    /// From the consumer protocol to the classic protocol.
+    pub downgrades: bool,
 }
 
 impl Default for GroupCoordinatorConfig {
@@ -213,17 +163,6 @@ pub struct EndTransaction {
     pub producer_id: i64,
     /// Whether the transaction commits or aborts.
     pub commits: bool,
-}
-
-/// An embedded protocol that a classic member supports. For consumers, this is an assignor and a
-/// subscription.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Protocol {
-    /// The protocol's name, such as `range`.
-    pub name: Arc<str>,
-    /// Metadata for the group leader. The coordinator reads it only if it is a consumer's
-    /// subscription.
-    pub metadata: Bytes,
 }
 
 /// A JoinGroup request.

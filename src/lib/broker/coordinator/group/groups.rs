@@ -11,13 +11,13 @@ use super::consumer::{ConsumerGroupDescription, ConsumerHeartbeat};
 use super::context::StepContext;
 use super::event::{
     AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, Effect, EndTransaction, Event,
-    Generation, GroupCoordinatorConfig, GroupError, GroupListing, GroupType, Join, LeavingMember,
-    MemberId, MemberRef, Now, Reply, Sync, Ticket,
+    GroupCoordinatorConfig, GroupError, GroupListing, GroupType, Join, LeavingMember, MemberRef,
+    Now, Reply, Sync, Ticket,
 };
 use super::history::{History, Rebalances};
+use super::ids::{Generation, MemberId};
 use super::join::reject_join;
-use super::offsets::Committed;
-use super::record::Record;
+use super::record::{Committed, Record};
 use super::state::{Group, Phase};
 use super::streams::{StreamsHeartbeat, StreamsRecord};
 use super::timers::{Timer, Timers};

@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 
 use super::appends::Completion;
 use super::context::StepContext;
-use super::event::{
-    GroupError, InstanceId, Join, JoinRejection, JoinReply, MemberId, Reply, Ticket,
-};
+use super::event::{GroupError, Join, JoinRejection, JoinReply, Reply, Ticket};
+use super::ids::{InstanceId, MemberId};
 use super::members::Member;
 use super::state::{Group, PendingMember, Phase};
 use super::timers::Timer;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::event::{DescribedMember, InstanceId, Join, JoinedMember, MemberId, Protocol, Ticket};
+use super::event::{DescribedMember, Join, JoinedMember, Ticket};
+use super::ids::{InstanceId, MemberId, Protocol};
 use super::record::MemberRecord;
 use crate::types::Tick;
 

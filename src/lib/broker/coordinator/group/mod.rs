@@ -22,6 +22,8 @@
 mod cluster;
 mod event;
 mod groups;
+mod heartbeat;
+mod ids;
 
 mod members;
 mod state;
@@ -56,17 +58,17 @@ pub use cluster::{
 };
 pub use consumer::{
     Assignor, ConsumerDescription, ConsumerGroupDescription, ConsumerHeartbeat,
-    ConsumerHeartbeatReply, MigrationPolicy,
+    ConsumerHeartbeatReply,
 };
 pub use event::{
     AppendFailure, AppendId, ClassicGroupDescription, CommitOffsets, DescribedMember, Effect,
-    EndTransaction, Event, Expulsion, Generation, GroupCoordinatorConfig, GroupError, GroupListing,
-    GroupState, InstanceId, Join, JoinRejection, JoinReply, LeavingMember, MemberId, MemberRef,
-    Now, OffsetToCommit, Protocol, Reply, Sync, Ticket,
+    EndTransaction, Event, Expulsion, GroupCoordinatorConfig, GroupError, GroupListing, GroupState,
+    Join, JoinRejection, JoinReply, LeavingMember, MemberRef, MigrationPolicy, Now, OffsetToCommit,
+    Reply, Sync, Ticket,
 };
 pub use groups::Groups;
+pub use heartbeat::HeartbeatKind;
 pub use history::Rebalances;
-pub use membership::HeartbeatKind;
-pub use offsets::Committed;
-pub use record::{GroupRecord, Record};
+pub use ids::{Generation, InstanceId, MemberId, Protocol};
+pub use record::{Committed, GroupRecord, Record};
 pub use streams::{StreamsHeartbeat, StreamsHeartbeatReply, StreamsStatus};

@@ -2,7 +2,6 @@
 //! `OffsetMetadataManager` (KIP-211).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use super::appends::Completion;
 use super::context::StepContext;
@@ -10,31 +9,14 @@ use super::event::{
     AppendFailure, AppendId, CommitOffsets, GroupError, OffsetToCommit, Reply, Ticket,
 };
 use super::membership::RecordKey;
-use super::record::Record;
+use super::record::{Committed, Record};
 use super::staged::StagedOffsets;
 use super::state::{Group, Phase};
 use crate::types::limits::{COMMIT_BYTES_MAX, COORDINATOR_BATCH_BYTES_MAX, TOPIC_NAME_LEN_MAX};
-use crate::types::{LeaderEpoch, PartitionIndex, TopicId, TopicName, TopicPartition, WallMs};
+use crate::types::{PartitionIndex, TopicId, TopicName, TopicPartition, WallMs};
 
 /// The approximate size of an offset record without its strings.
 const RECORD_BYTES: usize = 64;
-
-/// A group's committed offset for one partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Committed {
-    /// The offset. As in Kafka, it is not validated and may be negative.
-    pub offset: i64,
-    /// The leader epoch of the last consumed record, if the consumer sent it.
-    pub leader_epoch: Option<LeaderEpoch>,
-    /// The consumer's metadata string.
-    pub metadata: Arc<str>,
-    /// The time of the commit.
-    pub committed_at: WallMs,
-    /// The expiry time, if the request had a retention time.
-    pub expires_at: Option<WallMs>,
-    /// The id of the topic at the time of the commit, if known.
-    pub topic_id: Option<TopicId>,
-}
 
 /// All offsets of a group.
 #[derive(Debug, Default)]

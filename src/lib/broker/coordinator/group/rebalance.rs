@@ -6,7 +6,8 @@ use bytes::Bytes;
 
 use super::appends::Completion;
 use super::context::StepContext;
-use super::event::{Expulsion, GroupError, MemberId, Reply, Ticket};
+use super::event::{Expulsion, GroupError, Reply, Ticket};
+use super::ids::MemberId;
 use super::join::reject_join;
 use super::state::{Group, InitialDelay, Phase};
 use super::timers::Timer;

@@ -7,11 +7,10 @@ use bytes::Bytes;
 
 use super::cluster::TopicIdPartition;
 use super::consumer::{ConsumerGroupRecord, ConsumerRecord, CurrentRecord};
-use super::event::{Generation, InstanceId, MemberId};
+use super::ids::{Generation, InstanceId, MemberId};
 use super::membership::TargetsRecord;
-use super::offsets::Committed;
 use super::streams::StreamsRecord;
-use crate::types::{GroupId, TopicPartition, WallMs};
+use crate::types::{GroupId, LeaderEpoch, TopicId, TopicPartition, WallMs};
 
 /// One record of `__consumer_offsets`. A value of `None` is a tombstone.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,6 +57,23 @@ impl Record {
                 | Record::Streams(_, StreamsRecord::Group(None))
         )
     }
+}
+
+/// A group's committed offset for one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Committed {
+    /// The offset. As in Kafka, it is not validated and may be negative.
+    pub offset: i64,
+    /// The leader epoch of the last consumed record, if the consumer sent it.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// The consumer's metadata string.
+    pub metadata: Arc<str>,
+    /// The time of the commit.
+    pub committed_at: WallMs,
+    /// The expiry time, if the request had a retention time.
+    pub expires_at: Option<WallMs>,
+    /// The id of the topic at the time of the commit, if known.
+    pub topic_id: Option<TopicId>,
 }
 
 /// The stored state of a classic group, without its offsets.

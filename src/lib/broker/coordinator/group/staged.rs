@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use super::event::AppendId;
-use super::offsets::{Committed, Offsets};
-use super::record::Record;
+use super::offsets::Offsets;
+use super::record::{Committed, Record};
 use super::state::Group;
 use crate::types::TopicPartition;
 

@@ -8,10 +8,8 @@ use bytes::Bytes;
 
 use super::consumer::ConsumerGroup;
 use super::context::StepContext;
-use super::event::{
-    ClassicGroupDescription, Generation, GroupError, GroupState, InstanceId, MemberId, MemberRef,
-    Reply,
-};
+use super::event::{ClassicGroupDescription, GroupError, GroupState, MemberRef, Reply};
+use super::ids::{Generation, InstanceId, MemberId};
 use super::join::StaticRejoin;
 use super::members::{Member, Members};
 use super::membership::RecordKey;

@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use super::appends::Completion;
 use super::context::StepContext;
-use super::event::{Generation, GroupError, MemberId, Reply, Sync, SyncReply, Ticket};
+use super::event::{GroupError, Reply, Sync, SyncReply, Ticket};
+use super::ids::{Generation, MemberId};
 use super::state::{Group, Phase};
 use super::timers::Timer;
 

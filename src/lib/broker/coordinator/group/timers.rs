@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::event::MemberId;
+use super::ids::MemberId;
 use crate::types::{GroupId, Tick};
 
 /// The kinds of timer.

@@ -11,9 +11,10 @@ use bytes::Bytes;
 use super::super::cluster::{ClusterView, TopicIdPartition};
 use super::super::context::StepContext;
 use super::super::event::{
-    Generation, GroupError, GroupType, Join, JoinReply, LeavingMember, MemberId, MemberRef,
-    Protocol, Reply, Sync, SyncReply, Ticket,
+    GroupError, GroupType, Join, JoinReply, LeavingMember, MemberRef, Reply, Sync, SyncReply,
+    Ticket,
 };
+use super::super::ids::{Generation, MemberId, Protocol};
 use super::super::join::reject_join;
 use super::super::members::Member;
 use super::super::membership::{
@@ -33,15 +34,6 @@ use crate::types::{PartitionIndex, TopicPartition};
 /// The client-side assignors whose user data can be dropped, because their members need only their
 /// partitions.
 const PLAIN_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperative-sticky"];
-
-/// The migrations that are allowed for groups with members (`group.consumer.migration.policy`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MigrationPolicy {
-    /// From the classic protocol to the consumer protocol.
-    pub upgrades: bool,
-    /// From the consumer protocol to the classic protocol.
-    pub downgrades: bool,
-}
 
 impl Group {
     /// Converts a classic group to a consumer group. Existing members keep their partitions. Fails

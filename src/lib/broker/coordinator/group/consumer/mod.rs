@@ -5,8 +5,10 @@
 
 mod assign;
 mod classic;
+mod codec;
 mod heartbeat;
 mod record;
+mod request;
 mod subscriptions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +17,8 @@ use std::sync::Arc;
 
 use super::cluster::{ClusterView, TopicIdPartition};
 use super::context::StepContext;
-use super::event::{Generation, GroupState, GroupType, InstanceId, MemberId, OffsetToCommit};
+use super::event::{GroupState, GroupType, OffsetToCommit};
+use super::ids::{Generation, InstanceId, MemberId};
 use super::membership::{AnyMembership as _, Entry, GroupProtocol, Member, Membership, Unit};
 use super::record::Record;
 use super::state::Group;
@@ -23,10 +26,9 @@ use crate::security::Requester;
 use crate::types::{GroupId, TopicId, TopicName, WallMs};
 
 pub use assign::Assignor;
-pub use classic::MigrationPolicy;
-pub use heartbeat::{ConsumerHeartbeat, ConsumerHeartbeatReply, InvalidHeartbeat};
+pub(super) use codec::{decode, encode};
 pub use record::{ConsumerGroupRecord, ConsumerRecord, CurrentRecord};
-pub(super) use record::{decode, encode};
+pub use request::{ConsumerHeartbeat, ConsumerHeartbeatReply};
 
 use assign::MemberSpec;
 use subscriptions::Subscriptions;
@@ -197,7 +199,7 @@ impl ConsumerGroup {
         cluster: &ClusterView,
     ) -> ConsumerGroupDescription {
         let named = |slots: &mut dyn Iterator<Item = TopicIdPartition>| {
-            let topics = record::by_topic(slots).into_iter();
+            let topics = codec::by_topic(slots).into_iter();
             topics
                 .filter_map(|(id, partitions)| Some((id, cluster.name(id)?.clone(), partitions)))
                 .collect()

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 
 use super::super::appends::Completion;
 use super::super::context::StepContext;
-use super::super::event::{Expulsion, GroupError, InstanceId, MemberId};
+use super::super::event::{Expulsion, GroupError};
+use super::super::heartbeat::HeartbeatKind;
+use super::super::ids::{InstanceId, MemberId};
 use super::super::members::Members;
 use super::super::state::{CONSUMER, Group, Phase};
 use super::super::subscription::Subscribed;
 use super::super::timers::Timer;
-use super::{AnyMembership, HeartbeatKind, RecordKey};
+use super::{AnyMembership, RecordKey};
 
 impl Group {
     /// Returns the membership of a consumer group or a streams group.

@@ -1,7 +1,8 @@
 //! Finds, adds, replaces and updates the member that sent a heartbeat.
 
 use super::super::context::StepContext;
-use super::super::event::{Generation, GroupError, InstanceId, MemberId};
+use super::super::event::GroupError;
+use super::super::ids::{Generation, InstanceId, MemberId};
 use super::super::record::Record;
 use super::{GroupProtocol, Member, Membership, Reported, State};
 use crate::types::GroupId;
@@ -9,31 +10,6 @@ use crate::types::GroupId;
 /// The heartbeat interval during a reconciliation. At the normal interval, handing over a partition
 /// would take two whole intervals.
 pub(in super::super) const BUSY_INTERVAL_MS: u64 = 500;
-
-/// The meaning of a heartbeat's member epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HeartbeatKind {
-    /// Epoch 0: join or rejoin the group.
-    Join,
-    /// A regular heartbeat in this epoch.
-    Report(Generation),
-    /// Epoch −1: leave the group.
-    Leave,
-    /// Epoch −2: a static member leaves temporarily.
-    Pause,
-}
-
-impl HeartbeatKind {
-    /// Interprets a request's member epoch. Returns `None` below −2.
-    pub fn of(epoch: i32) -> Option<HeartbeatKind> {
-        match epoch {
-            0 => Some(HeartbeatKind::Join),
-            -1 => Some(HeartbeatKind::Leave),
-            -2 => Some(HeartbeatKind::Pause),
-            _ => Generation::new(epoch).map(HeartbeatKind::Report),
-        }
-    }
-}
 
 /// How the sender of a request maps to the group's members.
 pub(in super::super) enum MemberLookup {

@@ -3,63 +3,22 @@
 //! A response, and every later one for the group, waits until the records of its step are
 //! committed. Records that fail are rewritten from the then current state by the next step.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::super::appends::Completion;
 use super::super::consumer::Consumers;
 use super::super::context::StepContext;
-use super::super::event::{Generation, GroupType, MemberId, Reply, Ticket};
+use super::super::event::{GroupType, Reply, Ticket};
+use super::super::ids::MemberId;
 use super::super::record::Record;
 use super::super::state::{Group, Phase};
 use super::super::streams::{Streams, StreamsRecord};
 use super::super::timers::Timer;
-use super::{Current, GroupProtocol, Member, Membership};
-use crate::protocol::consumer_group_records::ConsumerGroupTargetAssignmentMetadataValue;
+use super::{Current, Entry, GroupProtocol, Member, Membership, TargetsRecord};
 use crate::types::{GroupId, WallMs};
 
 /// The delay before failed records are written again.
 const REWRITE_DELAY_MS: u64 = 1_000;
-
-/// A record that consumer groups and streams groups both have, for units `U` and member metadata
-/// `M`. A value of `None` is a tombstone.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Entry<U, M> {
-    /// The epoch of the target assignment.
-    Targets(Option<TargetsRecord>),
-    /// A member's metadata.
-    Member(MemberId, Option<Box<M>>),
-    /// A member's target assignment.
-    Target(MemberId, Option<BTreeSet<U>>),
-    /// A member's current assignment.
-    Current(MemberId, Option<Current<U>>),
-}
-
-/// The metadata of a target assignment.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TargetsRecord {
-    /// The group epoch for which it was computed.
-    pub epoch: Generation,
-    /// When it was computed.
-    pub at: WallMs,
-}
-
-impl TargetsRecord {
-    pub(in super::super) fn to_value(self) -> ConsumerGroupTargetAssignmentMetadataValue {
-        ConsumerGroupTargetAssignmentMetadataValue {
-            assignment_epoch: self.epoch.get(),
-            assignment_timestamp: self.at.0,
-        }
-    }
-
-    pub(in super::super) fn from_value(
-        value: ConsumerGroupTargetAssignmentMetadataValue,
-    ) -> TargetsRecord {
-        TargetsRecord {
-            epoch: Generation::new(value.assignment_epoch).unwrap_or_default(),
-            at: WallMs(value.assignment_timestamp),
-        }
-    }
-}
 
 /// Identifies records that must be rewritten. They get tombstones unless the group still has this
 /// type.

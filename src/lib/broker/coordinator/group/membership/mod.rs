@@ -3,7 +3,7 @@
 //!
 //! 1. A change of members or topics bumps the group epoch.
 //! 2. The protocol's assignor computes a target assignment for every member.
-//! 3. Each member converges on its target independently (`member.rs`), through its heartbeats
+//! 3. Each member converges on its target independently (`reconcile.rs`), through its heartbeats
 //!    (`heartbeat.rs`).
 //!
 //! Each step updates the in-memory state immediately and appends records (`log.rs`).
@@ -12,26 +12,26 @@ mod group;
 mod heartbeat;
 mod log;
 mod member;
+mod reconcile;
+mod record;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use super::cluster::ClusterView;
 use super::context::StepContext;
-use super::event::{
-    AppendId, CommitOffsets, Generation, GroupError, GroupState, GroupType, InstanceId, MemberId,
-    OffsetToCommit,
-};
+use super::event::{AppendId, CommitOffsets, GroupError, GroupState, GroupType, OffsetToCommit};
+use super::ids::{Generation, InstanceId, MemberId};
 use super::record::Record;
 use super::timers::Timer;
 use crate::types::{GroupId, Tick, WallMs};
 
-pub use heartbeat::HeartbeatKind;
 pub(super) use heartbeat::{BUSY_INTERVAL_MS, MemberLookup};
-pub use log::{Entry, TargetsRecord};
 pub(super) use log::{Part, RecordKey, member_tombstones};
-pub use member::{Current, State};
-pub(super) use member::{Goal, Member, Owners, Reported, Unit};
+pub(super) use member::Member;
+pub use reconcile::{Current, State};
+pub(super) use reconcile::{Goal, Owners, Reported, Unit};
+pub use record::{Entry, TargetsRecord};
 
 /// The rules of one type of group. A value is the group's protocol-specific state.
 pub(super) trait GroupProtocol: Debug + Default + Sized {

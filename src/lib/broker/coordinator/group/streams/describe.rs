@@ -1,7 +1,8 @@
 //! Describes a streams group: to admin clients, and its endpoints to its members.
 
 use super::super::cluster::ClusterView;
-use super::super::event::{GroupState, InstanceId};
+use super::super::event::GroupState;
+use super::super::ids::InstanceId;
 use super::task::{Role, Task, to_list};
 use super::topology::{Topology, inputs};
 use super::{StreamsGroup, StreamsMember};

@@ -3,21 +3,22 @@
 use std::collections::BTreeSet;
 
 use super::super::cluster::StreamsGroupConfig;
-use super::super::consumer::InvalidHeartbeat;
 use super::super::context::StepContext;
-use super::super::event::{Generation, GroupError, MemberId, Reply, Ticket};
-use super::super::membership::{AnyMembership as _, BUSY_INTERVAL_MS, HeartbeatKind, MemberLookup};
+use super::super::event::{GroupError, Reply, Ticket};
+use super::super::heartbeat::{HeartbeatKind, InvalidHeartbeat};
+use super::super::ids::{Generation, MemberId};
+use super::super::membership::{AnyMembership as _, BUSY_INTERVAL_MS, MemberLookup};
 use super::super::record::Record;
 use super::super::state::{Group, Phase};
 use super::layout::TASKS_MAX;
 use super::reconcile::with_promotions;
 use super::record::StreamsMemberRecord;
-use super::request::StreamsHeartbeat;
+use super::request::{StreamsHeartbeat, StreamsHeartbeatReply};
 use super::task::{Role, Task, to_list};
 use super::topology::Topology;
 use super::{StreamsGroup, StreamsMember, StreamsStatus};
 use crate::protocol::api::k88_streams_group_heartbeat::{
-    ResponseStatus, StreamsGroupHeartbeatResponse, TaskOffset, TopicInfo,
+    ResponseStatus, StreamsGroupHeartbeatResponse, TaskOffset,
 };
 use crate::types::{GroupId, Tick};
 
@@ -29,15 +30,6 @@ const QUICK_FOR_MS: u64 = 3_000;
 /// The heartbeat interval while source topics are missing. It is Kafka's default, because the
 /// client fails once they have been missing for two intervals.
 const MISSING_SOURCE_INTERVAL_MS: u64 = 5_000;
-
-/// The response to a heartbeat.
-#[derive(Clone, Debug, PartialEq)]
-pub struct StreamsHeartbeatReply {
-    /// The response.
-    pub response: StreamsGroupHeartbeatResponse,
-    /// The internal topics that the caller must create, with their partition counts.
-    pub topics_to_create: Vec<TopicInfo>,
-}
 
 impl Group {
     /// Handles a heartbeat. The response waits until the state that it reflects is committed.

@@ -21,17 +21,17 @@ use std::collections::BTreeSet;
 
 use super::cluster::ClusterView;
 use super::context::StepContext;
-use super::event::{Generation, GroupType, InstanceId, MemberId, OffsetToCommit};
+use super::event::{GroupType, OffsetToCommit};
+use super::ids::{Generation, InstanceId, MemberId};
 use super::membership::{AnyMembership as _, Entry, GroupProtocol, Member, Membership, RecordKey};
 use super::record::Record;
 use super::state::Group;
 use crate::protocol::api::k88_streams_group_heartbeat::{ResponseStatus, TaskOffset};
 use crate::types::{GroupId, Tick, WallMs};
 
-pub use heartbeat::StreamsHeartbeatReply;
 pub use record::StreamsRecord;
 pub(super) use record::decode;
-pub use request::StreamsHeartbeat;
+pub use request::{StreamsHeartbeat, StreamsHeartbeatReply};
 pub use topology::InvalidTopology;
 
 use assign::{MemberSpec, SubtopologySpec};

@@ -1,4 +1,4 @@
-//! The rules that tasks add to the reconciliation in `membership/member.rs`.
+//! The rules that tasks add to the reconciliation in `membership/reconcile.rs`.
 //!
 //! - A member waits for a task while another member of its process has that in any role, because
 //!   they share one state directory.
@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::super::context::StepContext;
-use super::super::event::MemberId;
+use super::super::ids::MemberId;
 use super::super::membership::{Current, Goal, Reported};
 use super::super::record::Record;
 use super::task::{Role, Task};

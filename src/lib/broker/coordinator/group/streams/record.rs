@@ -6,9 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::event::{Generation, InstanceId, MemberId};
+use super::super::ids::{Generation, InstanceId, MemberId};
 use super::super::membership::{Current, Entry, TargetsRecord};
-use super::super::record::Record;
 use super::task::{Role, Task, from_list, tasks_of, to_list};
 use crate::protocol::api::k88_streams_group_heartbeat::{Endpoint, KeyValue, RequestTopology};
 use crate::protocol::codec::{DecodeError, Wire};
@@ -138,7 +137,7 @@ impl StreamsRecord {
 pub(in super::super) fn decode(
     key: &Bytes,
     value: Option<&Bytes>,
-) -> Result<Option<Record>, DecodeError> {
+) -> Result<Option<(GroupId, StreamsRecord)>, DecodeError> {
     fn read<V: Wire, T>(
         value: Option<&Bytes>,
         convert: impl FnOnce(V) -> T,
@@ -171,7 +170,7 @@ pub(in super::super) fn decode(
             (key.group, StreamsRecord::Entry(Entry::Current(MemberId::new(&key.member), stored)))
         }
     };
-    Ok(Some(Record::Streams(group.into(), record)))
+    Ok(Some((group.into(), record)))
 }
 
 fn group_value(stored: StreamsGroupRecord) -> StreamsGroupMetadataValue {

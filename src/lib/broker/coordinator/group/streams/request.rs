@@ -1,14 +1,15 @@
-//! Validates a StreamsGroupHeartbeat request on its own, without the state of its group.
+//! The StreamsGroupHeartbeat request and its response, and the checks that need no group state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::super::consumer::InvalidHeartbeat;
-use super::super::event::InstanceId;
-use super::super::membership::HeartbeatKind;
+use super::super::heartbeat::{HeartbeatKind, InvalidHeartbeat};
+use super::super::ids::InstanceId;
 use super::record::StreamsMemberRecord;
 use super::task::{Role, Task, from_list};
-use crate::protocol::api::k88_streams_group_heartbeat::StreamsGroupHeartbeatRequest;
+use crate::protocol::api::k88_streams_group_heartbeat::{
+    StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse, TopicInfo,
+};
 
 /// The limit on a member's client tags. Each also counts two bytes for its lengths.
 const TAGS_BYTES_MAX: usize = 64 << 10;
@@ -22,6 +23,15 @@ pub struct StreamsHeartbeat {
     pub client_id: Arc<str>,
     /// The client's address, with a leading slash as in Kafka.
     pub client_host: Arc<str>,
+}
+
+/// The response to a heartbeat.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StreamsHeartbeatReply {
+    /// The response.
+    pub response: StreamsGroupHeartbeatResponse,
+    /// The internal topics that the caller must create, with their partition counts.
+    pub topics_to_create: Vec<TopicInfo>,
 }
 
 impl StreamsHeartbeat {
