@@ -7,7 +7,7 @@ use tokio::sync::OnceCell;
 
 use super::Proxy;
 use super::error::{Code, Result};
-use super::schemas::SchemaCache;
+use super::schemas::Schemas;
 use super::writer::Writers;
 use crate::client::{Client, ClientConfig, ClientError, TopicInfo};
 use crate::registry::RegistryClient;
@@ -21,8 +21,8 @@ pub struct Caller {
     /// The config for reads, with the caller's credentials.
     pub config: ClientConfig,
     pub registry: Option<RegistryClient>,
-    pub schemas: SchemaCache,
-    pub writers: Writers,
+    pub schemas: Schemas,
+    pub writers: Arc<Writers>,
     client: OnceCell<Client>,
 }
 
@@ -33,9 +33,12 @@ impl Caller {
         mut config: ClientConfig,
         registry: Option<RegistryClient>,
     ) -> Caller {
-        let writers = Writers::new(config.clone());
+        let writers = Arc::new(Writers::new(Arc::clone(&proxy), config.clone()));
         crate::tools::read::scan::configure_client(&mut config);
-        let schemas = SchemaCache::default();
+        let shares_login = proxy.config.registry.as_ref().is_some_and(|own| {
+            own.has_credentials() && !(user.is_some() && own.takes_sasl_passwords())
+        });
+        let schemas = Schemas::new(registry.clone(), shares_login);
         Caller { proxy, user, config, registry, schemas, writers, client: OnceCell::new() }
     }
 
@@ -57,12 +60,7 @@ impl Caller {
     }
 
     pub fn require_registry(&self) -> Result<&RegistryClient> {
-        self.registry.as_ref().ok_or_else(|| {
-            Code::UNPROCESSABLE.with(
-                "this format needs a schema registry: start 'klog rest --registry URL', or use the \
-                 json or binary format",
-            )
-        })
+        self.schemas.registry()
     }
 
     /// Fails if the proxy is read-only. The client enforces that too, but only once it sends a
@@ -72,13 +70,5 @@ impl Caller {
             return Err(Code::DENIED.with("this proxy is read-only"));
         }
         Ok(())
-    }
-
-    /// Returns whether the registry sees the proxy's credentials instead of the caller's.
-    pub fn shares_registry_login(&self) -> bool {
-        let own = self.proxy.config.registry.as_ref();
-        own.is_some_and(|own| {
-            own.has_credentials() && !(self.user.is_some() && own.takes_sasl_passwords())
-        })
     }
 }

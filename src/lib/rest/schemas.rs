@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
-use super::caller::Caller;
 use super::error::{Code, Result};
 use super::lock;
 use crate::registry::serdes::{Serializer, ensure_registered};
@@ -39,12 +38,32 @@ pub struct Resolved {
     pub version: Option<i32>,
 }
 
-/// By the digest of the subject and the [`SchemaRef`].
-#[derive(Default)]
-pub struct SchemaCache(Mutex<HashMap<[u8; 32], Cached>>);
+/// One caller's access to the registry.
+pub struct Schemas {
+    registry: Option<RegistryClient>,
+    /// Whether the registry sees the proxy's credentials instead of the caller's.
+    shares_login: bool,
+    /// By the digest of the subject and the [`SchemaRef`].
+    cache: Mutex<HashMap<[u8; 32], Cached>>,
+}
 
 /// A schema with its time of expiry.
 type Cached = (Instant, Arc<Resolved>);
+
+impl Schemas {
+    pub fn new(registry: Option<RegistryClient>, shares_login: bool) -> Schemas {
+        Schemas { registry, shares_login, cache: Mutex::default() }
+    }
+
+    pub fn registry(&self) -> Result<&RegistryClient> {
+        self.registry.as_ref().ok_or_else(|| {
+            Code::UNPROCESSABLE.with(
+                "this format needs a schema registry: start 'klog rest --registry URL', or use the \
+                 json or binary format",
+            )
+        })
+    }
+}
 
 impl Resolved {
     pub fn schema_type(&self) -> Option<SchemaType> {
@@ -68,18 +87,18 @@ impl Resolved {
 }
 
 /// Returns the schema for a key or value whose subject is `subject`. Blocks.
-pub fn resolve(caller: &Caller, subject: &str, schema: SchemaRef<'_>) -> Result<Arc<Resolved>> {
+pub fn resolve(schemas: &Schemas, subject: &str, schema: SchemaRef<'_>) -> Result<Arc<Resolved>> {
     let key: [u8; 32] = Sha256::digest(format!("{subject:?} {schema:?}")).into();
     let now = Instant::now();
-    if let Some((_, cached)) = lock(&caller.schemas.0).get(&key).filter(|(until, _)| now < *until) {
+    if let Some((_, cached)) = lock(&schemas.cache).get(&key).filter(|(until, _)| now < *until) {
         return Ok(Arc::clone(cached));
     }
 
-    let resolved = Arc::new(fetch(caller, subject, schema)?);
+    let resolved = Arc::new(fetch(schemas, subject, schema)?);
     let may_be_latest =
         matches!(schema, SchemaRef::Version(Version::Latest) | SchemaRef::Selector(_));
     let until = Instant::now() + if may_be_latest { LATEST_AGE_MAX } else { AGE_MAX };
-    let mut cache = lock(&caller.schemas.0);
+    let mut cache = lock(&schemas.cache);
     cache.retain(|_, (until, _)| now < *until);
     if cache.len() < CACHED_MAX {
         cache.insert(key, (until, Arc::clone(&resolved)));
@@ -94,13 +113,13 @@ pub async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work).await.map_err(|error| Code::INTERNAL.with(error))?
 }
 
-fn fetch(caller: &Caller, subject: &str, schema: SchemaRef<'_>) -> Result<Resolved> {
-    let registry = caller.require_registry()?;
+fn fetch(schemas: &Schemas, subject: &str, schema: SchemaRef<'_>) -> Result<Resolved> {
+    let registry = schemas.registry()?;
     let exactly = |found: SubjectVersion| (format!("id:{}", found.id), Some(found.version));
     let (selector, version) = match schema {
         SchemaRef::Text(schema_type, text) => {
             let text = SchemaText { schema_type, schema: text.to_owned(), references: Vec::new() };
-            exactly(register(caller, registry, subject, &text)?)
+            exactly(register(schemas, registry, subject, &text)?)
         }
         SchemaRef::Version(version) => exactly(registry.version(subject, version)?),
         SchemaRef::Id(id) => (format!("id:{id}"), None),
@@ -114,12 +133,12 @@ fn fetch(caller: &Caller, subject: &str, schema: SchemaRef<'_>) -> Result<Resolv
 }
 
 fn register(
-    caller: &Caller,
+    schemas: &Schemas,
     registry: &RegistryClient,
     subject: &str,
     text: &SchemaText,
 ) -> Result<SubjectVersion> {
-    if !caller.shares_registry_login() {
+    if !schemas.shares_login {
         return Ok(ensure_registered(registry, subject, text, false)?.0);
     }
     registry.lookup(subject, text, false)?.ok_or_else(|| {

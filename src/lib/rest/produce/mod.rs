@@ -98,7 +98,7 @@ async fn produce(
         record.partition = partition.or(record.partition);
     }
 
-    let outcomes = writer::submit(&caller, &topic, batch)?.outcomes().await?;
+    let outcomes = writer::submit(&caller.writers, &topic, batch)?.outcomes().await?;
     // Until now, the body has counted for the records that were decoded from it.
     drop(body);
     Ok(respond(&outcomes, schema_ids, format))

@@ -85,7 +85,8 @@ impl PlainRequest {
         let mut schema_id = None;
         if let Some(selector) = self.value_schema.as_deref().filter(|_| self.needs_schema()) {
             let subject = RecordPart::Value.subject(topic.as_str());
-            let schema = schemas::resolve(caller, &subject, SchemaRef::Selector(selector))?;
+            let schema =
+                schemas::resolve(&caller.schemas, &subject, SchemaRef::Selector(selector))?;
             for (value, number) in values.iter_mut().zip(1..) {
                 let json = value.strip_prefix(request::BYTE_ORDER_MARK).unwrap_or(value);
                 let encoded = schema.encode(json, Scalars::Typed);

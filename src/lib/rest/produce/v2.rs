@@ -117,7 +117,7 @@ impl ProduceRequest<'_> {
             }
             (None, None) => return Ok(None),
         };
-        let schema = schemas::resolve(caller, &part.subject(topic.as_str()), named)?;
+        let schema = schemas::resolve(&caller.schemas, &part.subject(topic.as_str()), named)?;
         schema.require_type(schema_type)?;
         Ok(Some(schema))
     }

@@ -168,7 +168,7 @@ impl Destination {
         } else {
             record.encode(&self.caller, &self.topic, &object)?
         };
-        Ok((writer::submit(&self.caller, &self.topic, batch)?, summary, object))
+        Ok((writer::submit(&self.caller.writers, &self.topic, batch)?, summary, object))
     }
 
     /// Waits for a record's outcome, and returns its line.

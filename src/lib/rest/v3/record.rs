@@ -223,7 +223,7 @@ impl Data<'_> {
             }
         };
 
-        let schema = schemas::resolve(caller, &subject, named)?;
+        let schema = schemas::resolve(&caller.schemas, &subject, named)?;
         if let Some(expected) = schema_type {
             schema.require_type(expected)?;
         }

@@ -11,10 +11,9 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::caller::Caller;
 use super::error::{Code, RestError, Result};
 use super::limits::WRITERS_MAX;
-use super::lock;
+use super::{Proxy, lock};
 use crate::client::{ClientConfig, ClientError, RecordMetadata};
 use crate::types::{PartitionIndex, TopicName, WallMs};
 use connection::Connection;
@@ -74,6 +73,7 @@ impl Failure {
 
 /// One caller's producer, and the queues of the topics that it writes.
 pub struct Writers {
+    proxy: Arc<Proxy>,
     config: ClientConfig,
     connection: Mutex<Option<Arc<Connection>>>,
     /// Not bounded here, because each job belongs to a waiting request.
@@ -91,7 +91,7 @@ struct Job {
 
 /// A batch that is in its topic's queue.
 pub struct PendingWrite {
-    caller: Arc<Caller>,
+    writers: Arc<Writers>,
     topic: TopicName,
     batch: Arc<Batch>,
     deadline: Instant,
@@ -99,8 +99,8 @@ pub struct PendingWrite {
 }
 
 impl Writers {
-    pub fn new(config: ClientConfig) -> Writers {
-        Writers { config, connection: Mutex::default(), queues: Mutex::default() }
+    pub(super) fn new(proxy: Arc<Proxy>, config: ClientConfig) -> Writers {
+        Writers { proxy, config, connection: Mutex::default(), queues: Mutex::default() }
     }
 
     /// Makes the next write open the topic again.
@@ -122,13 +122,13 @@ impl Writers {
 }
 
 /// Queues a batch. The batches of one caller and topic are written in the order of these calls.
-pub fn submit(caller: &Arc<Caller>, topic: &TopicName, batch: Batch) -> Result<PendingWrite> {
+pub fn submit(writers: &Arc<Writers>, topic: &TopicName, batch: Batch) -> Result<PendingWrite> {
     let batch = Arc::new(batch);
     let (done, receiver) = oneshot::channel();
     let outcomes = vec![None; batch.records.len()];
-    enqueue(caller, topic, Job { batch: Arc::clone(&batch), outcomes, is_retry: false, done })?;
+    enqueue(writers, topic, Job { batch: Arc::clone(&batch), outcomes, is_retry: false, done })?;
     Ok(PendingWrite {
-        caller: Arc::clone(caller),
+        writers: Arc::clone(writers),
         topic: topic.clone(),
         batch,
         deadline: Instant::now() + WRITE_TIMEOUT,
@@ -139,7 +139,7 @@ pub fn submit(caller: &Arc<Caller>, topic: &TopicName, batch: Batch) -> Result<P
 impl PendingWrite {
     /// Waits for the outcome of each record. An error means that none was written.
     pub async fn outcomes(self) -> Result<Vec<Outcome>> {
-        let PendingWrite { caller, topic, batch, deadline, done } = self;
+        let PendingWrite { writers, topic, batch, deadline, done } = self;
         let mut outcomes = match timeout_at(deadline, done).await {
             Ok(Ok(outcomes)) => outcomes?,
             Ok(Err(_)) | Err(_) => vec![None; batch.records.len()],
@@ -154,7 +154,7 @@ impl PendingWrite {
             );
             let (done, receiver) = oneshot::channel();
             let retry = Job { batch, outcomes: kept.clone(), is_retry: true, done };
-            let queued = enqueue(&caller, &topic, retry);
+            let queued = enqueue(&writers, &topic, retry);
             if queued.is_ok() {
                 match timeout_at(deadline, receiver).await {
                     Ok(Ok(Ok(retried))) => outcomes = retried,
@@ -170,8 +170,8 @@ impl PendingWrite {
     }
 }
 
-fn enqueue(caller: &Arc<Caller>, topic: &TopicName, mut job: Job) -> Result<()> {
-    let mut queues = lock(&caller.writers.queues);
+fn enqueue(writers: &Arc<Writers>, topic: &TopicName, mut job: Job) -> Result<()> {
+    let mut queues = lock(&writers.queues);
     if let Some(queue) = queues.get(topic) {
         match queue.send(job) {
             Ok(()) => return Ok(()),
@@ -179,13 +179,13 @@ fn enqueue(caller: &Arc<Caller>, topic: &TopicName, mut job: Job) -> Result<()> 
         }
     }
 
-    let Ok(permit) = Arc::clone(&caller.proxy.writers).try_acquire_owned() else {
+    let Ok(permit) = Arc::clone(&writers.proxy.writers).try_acquire_owned() else {
         let message = format!("{WRITERS_MAX} topics are being written, which is the limit");
         return Err(Code::TOO_MANY.with(message));
     };
     let (queue, jobs) = mpsc::channel();
     queues.insert(topic.clone(), queue);
-    let thread = topic::TopicThread::new(Arc::clone(caller), topic.clone(), jobs, job);
+    let thread = topic::TopicThread::new(Arc::clone(writers), topic.clone(), jobs, job);
     tokio::task::spawn_blocking(move || {
         thread.run();
         drop(permit);

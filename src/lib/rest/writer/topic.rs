@@ -5,9 +5,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use super::connection::Connection;
-use super::{Batch, Job};
+use super::{Batch, Job, Writers};
 use crate::client::{ClientError, Header, NewRecord, TopicInfo};
-use crate::rest::caller::Caller;
 use crate::rest::error::{Code, RestError, Result};
 use crate::rest::lock;
 use crate::tools::write::target::{OnExpired, Origin, Target, TargetRules, Targets};
@@ -22,7 +21,7 @@ const METADATA_AGE_MAX: Duration = Duration::from_secs(1);
 const METADATA_TIMEOUT: Duration = Duration::from_millis(250);
 
 pub struct TopicThread {
-    caller: Arc<Caller>,
+    writers: Arc<Writers>,
     name: TopicName,
     queue: Receiver<Job>,
     /// The jobs that were received and not yet written.
@@ -31,12 +30,12 @@ pub struct TopicThread {
 
 impl TopicThread {
     pub(super) fn new(
-        caller: Arc<Caller>,
+        writers: Arc<Writers>,
         name: TopicName,
         queue: Receiver<Job>,
         first: Job,
     ) -> TopicThread {
-        TopicThread { caller, name, queue, jobs: vec![first] }
+        TopicThread { writers, name, queue, jobs: vec![first] }
     }
 
     pub fn run(mut self) {
@@ -63,7 +62,7 @@ impl TopicThread {
                 Ok(job) => self.jobs.push(job),
                 // A job that was sent before the removal is still received.
                 Err(RecvTimeoutError::Timeout) => {
-                    lock(&self.caller.writers.queues).remove(&self.name);
+                    lock(&self.writers.queues).remove(&self.name);
                 }
                 Err(RecvTimeoutError::Disconnected) => return false,
             }
@@ -72,9 +71,9 @@ impl TopicThread {
 
     /// Opens the topic, and writes jobs until it must be opened again.
     fn write_while_current(&mut self) -> std::result::Result<(), ToolError> {
-        let caller = Arc::clone(&self.caller);
-        let config = &caller.proxy.config;
-        let connection = config.runtime.block_on(caller.writers.connection())?;
+        let writers = Arc::clone(&self.writers);
+        let config = &writers.proxy.config;
+        let connection = config.runtime.block_on(writers.connection())?;
         let endpoint = Endpoint { client: &connection.client, runtime: config.runtime };
         // Programs for Confluent's proxy may set any timestamp.
         let rules = TargetRules { on_expired: OnExpired::Warn, ..TargetRules::default() };
