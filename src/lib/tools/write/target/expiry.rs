@@ -112,7 +112,8 @@ fn check_age(
             return Err(expired.hint(hint));
         }
     } else if rules.on_expired == OnExpired::Warn {
-        topic.reporter.warn(&format!("{expired}; to keep such records, pass --keep-expired"));
+        let fix = "set retention.ms=-1, as 'klog produce --keep-expired' does";
+        topic.reporter.warn(&format!("{expired}; to keep such records, {fix}"));
     } else if rules.on_expired == OnExpired::Keep || topic.is_new {
         disable_retention(topic, &expired)?;
     } else {
