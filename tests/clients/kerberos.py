@@ -14,7 +14,7 @@ TLS = Path(__file__).resolve().parent.parent / "tls"
 REALM = "KLOG.TEST"
 MODULE = "com.sun.security.auth.module.Krb5LoginModule required"
 JOB_KEYTAB = "sasl.kerberos.keytab=job.keytab"
-SHORT_LIFE_S = 4
+SHORT_LIFE_S = 6
 DEADLINE_S = 180
 
 
@@ -117,7 +117,7 @@ def start_kafka(stack, kafka_dir, ports):
         "sasl.enabled.mechanisms=GSSAPI",
         "sasl.kerberos.service.name=kafka",
         *(f"listener.name.{name}.gssapi.sasl.jaas.config={login}" for name in ("sasl_plaintext", "sasl_ssl", "short")),
-        "listener.name.short.gssapi.connections.max.reauth.ms=2000",
+        f"listener.name.short.gssapi.connections.max.reauth.ms={SHORT_LIFE_S * 1000}",
         "ssl.keystore.type=PEM",
         "ssl.keystore.location=broker.pem",
         # The user `app` may not read the topic, which shows whom a client authenticated as.
@@ -126,7 +126,8 @@ def start_kafka(stack, kafka_dir, ports):
     )
     java = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m", "-cp", f"{kafka_dir}/libs/*"]
     must(*java, "kafka.tools.StorageTool", "format", "-t", "a2xvZy1rZXJiZXJvcy0wMQ", "-c", "server.properties")
-    kafka = stack.enter_context(running([*java, "-Djava.security.krb5.conf=krb5.conf", "kafka.Kafka", "server.properties"]))
+    options = ["-Djava.security.krb5.conf=krb5.conf", "--sun-misc-unsafe-memory-access=allow"]
+    kafka = stack.enter_context(running([*java, *options, "kafka.Kafka", "server.properties"]))
     wait_until("Kafka listens", lambda: all(is_listening(kafka, port) for port in ports))
 
 
@@ -172,7 +173,7 @@ def identities(klog, plain, tls):
 
 
 def long_job(klog, short):
-    """A producer keeps one connection whose session lasts two seconds, until its first ticket has expired."""
+    """A producer keeps one connection until its first session and its first ticket have expired."""
     job = write("job", f"bootstrap.servers=localhost:{short}", "security.protocol=SASL_PLAINTEXT", JOB_KEYTAB)
     must("kinit", "-kt", "job.keytab", "-c", "expired.cache", "job")
     log_start = len(Path("kdc.log").read_text())
@@ -180,7 +181,7 @@ def long_job(klog, short):
     command = [klog, "produce", "ticks", "--create", "-F", job, "-q", "--report", r"%o\n", "-X", "retries=0", "--acks", "1"]
     with running(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as producer:
         offsets = []
-        for _ in range(4 * (SHORT_LIFE_S + 3)):
+        for _ in range(4 * (SHORT_LIFE_S + 4)):
             print("tick", file=producer.stdin, flush=True)
             offsets.append(producer.stdout.readline())
             time.sleep(0.25)
@@ -207,6 +208,9 @@ def errors(klog, kdc, kdc_port):
         ("a file that is no keytab", "keytab=cache", "has no key for any principal"),
     ]:
         yield name, f"exit 1\n.*{pattern}", run(*topics, "first", "-X", f"sasl.kerberos.{setting}")
+    write("libgssapi_krb5.so.2", "not a library")
+    outcome = run(*topics, "cache", LD_LIBRARY_PATH=str(Path.cwd()))
+    yield "no usable library", "exit 1\n.*cannot load.*install the package libgssapi-krb5-2", outcome
     kdc.kill()
     kdc.wait()
     yield "a KDC that is down", "exit 1\n.*Cannot contact any KDC.*check the KDC's address", run(*topics, "first")

@@ -60,8 +60,8 @@ struct LoginError {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum LoginCause {
-    /// The only cause that a retry can fix.
-    KdcUnreachable,
+    /// A retry may succeed, mostly because the KDC was unreachable.
+    Transient,
     Permanent(KerberosFailure),
 }
 
@@ -96,7 +96,8 @@ impl KerberosLogin {
 
     fn next_message(mut self: Box<Self>, challenge: &[u8]) -> Result<KerberosMessage, LoginError> {
         if !self.context.is_established() {
-            let token = self.context.step(&self.credential, challenge)?;
+            let step = self.context.step(&self.credential, challenge);
+            let token = step.map_err(|error| self.config.step_error(error))?;
             return Ok(KerberosMessage::Token(self, token));
         }
         // The offer and the choice both have a byte of layers and three bytes of a size limit.
@@ -145,6 +146,16 @@ impl KerberosConfig {
         unexpired(Credential::acquire(self.principal(), store)?)
     }
 
+    /// With a keytab, a retry replaces a ticket that has expired since it was acquired.
+    fn step_error(&self, error: GssError) -> LoginError {
+        let mut error = LoginError::from(error);
+        let is_expired = error.cause == LoginCause::Permanent(KerberosFailure::Expired);
+        if is_expired && !self.keytab.is_empty() {
+            error.cause = LoginCause::Transient;
+        }
+        error
+    }
+
     /// Keeps the tickets in the memory of this process, in one cache for each identity.
     fn acquire_from_keytab(&self, generation: u64) -> Result<Credential, LoginError> {
         let path = KerberosConfig::file_path(&self.keytab);
@@ -173,7 +184,7 @@ impl LoginError {
 
     fn for_broker(self, address: &str, principal: &str) -> ClientError {
         match self.cause {
-            LoginCause::KdcUnreachable => super::error::no_token("the Kerberos KDC", self.reason)
+            LoginCause::Transient => super::error::no_token("the Kerberos KDC", self.reason)
                 .caused_by(CredentialFailure::Kdc),
             LoginCause::Permanent(cause) => ClientError::Login {
                 address: address.to_owned(),
@@ -210,7 +221,7 @@ async fn call_library<T: Send + 'static>(
         Ok(Err(error)) => format!("cannot start a thread: {error}"),
         Err(_) => format!("no response within {} s", CALL_TIMEOUT.as_secs()),
     };
-    Err(LoginError { cause: LoginCause::KdcUnreachable, reason })
+    Err(LoginError { cause: LoginCause::Transient, reason })
 }
 
 /// The library returns an expired ticket without an error.
@@ -247,7 +258,7 @@ fn cause_of_status(major: u32, minor: i32) -> LoginCause {
         // REALM_UNKNOWN, CONFIG_BADFORMAT, CONFIG_NODEFREALM
         154 | 136 | 224 => KerberosFailure::Realm,
         // SVC_UNAVAILABLE, KDC_UNREACH, REALM_CANT_RESOLVE
-        29 | 156 | 220 => return LoginCause::KdcUnreachable,
+        29 | 156 | 220 => return LoginCause::Transient,
         _ if major == GSS_S_NO_CRED => KerberosFailure::NoTicket,
         _ if major == GSS_S_CREDENTIALS_EXPIRED => KerberosFailure::Expired,
         _ => KerberosFailure::Other,
