@@ -35,7 +35,9 @@ export async function outageChecks({ prefix }) {
     control("kill", 3);
     await shows(".stats", /2 of 3.*Node [12]/);
     await eventually(async () => {
-      const { body } = await send(`${origin}/configs/log.cleaner.backoff.ms?broker=1`, headers, { value: "30s" });
+      const url = `${origin}/configs/log.cleaner.backoff.ms?broker=1`;
+      const { state } = JSON.parse((await send(url, headers, { value: "30s" })).body);
+      const { body } = await send(url, headers, { value: "30s", confirmed: state });
       assert.match(body, /default of log.cleaner.backoff.ms\\nNode 3 could not be checked/);
     });
     await open(`${origin}/configs?broker=3`);
