@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::Cluster;
 use crate::support::TEST_TIMEOUT;
-use crate::support::wait::until;
+use crate::support::until;
 
 const EARLIEST: &str = r#""format":"json","auto.offset.reset":"earliest""#;
 const MANUAL: &str = r#""format":"json","auto.offset.reset":"earliest","auto.commit.enable":false"#;

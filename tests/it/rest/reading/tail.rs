@@ -192,5 +192,5 @@ fn expressions_are_limited_until_their_readers_disconnect() {
     streams.pop();
     let has_slot =
         || (cluster.send("GET /topics/t/records?where=true", V2, "").0 == 200).then_some(());
-    crate::support::wait::until("a free slot", crate::support::TEST_TIMEOUT, has_slot);
+    crate::support::until("a free slot", crate::support::TEST_TIMEOUT, has_slot);
 }
