@@ -130,6 +130,7 @@ fn an_unsafe_proxy_does_not_start() {
 }
 
 #[test]
+#[allow(deprecated)] // The provider is ring, the only one that is built.
 fn the_proxy_serves_https() {
     let node = Node::start();
     let files =
