@@ -234,10 +234,6 @@ impl ConsumerMember {
                 GroupRequest::StreamsHeartbeat { heartbeat, sent_at },
                 Some(GroupResponse::StreamsHeartbeat(result, is_current)),
             ) => {
-                eprintln!(
-                    "{} {from} {is_current} {sent_at} {:?} {result:?}",
-                    self.id, heartbeat.request
-                );
                 if is_current {
                     self.last_heartbeat_at = sent_at;
                 }

@@ -192,8 +192,7 @@ impl StreamsGroup {
         let reported = heartbeat.reported_tasks();
         let member = self.members.get_mut(&id).expect("it was just stored");
         member.expect_heartbeat(group, cx);
-        let owned = reported.as_ref().map(|it| with_promotions(it, &member.current));
-        let has_changed = self.reconcile(group, cx, &id, owned.as_ref(), records);
+        let has_changed = self.reconcile(group, cx, &id, reported.as_ref(), records);
         if std::mem::take(&mut self.protocol.endpoints_changed) {
             self.protocol.endpoints_epoch = self.protocol.endpoints_epoch.wrapping_add(1);
         }

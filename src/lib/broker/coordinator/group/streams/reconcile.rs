@@ -44,8 +44,13 @@ impl StreamsGroup {
         };
 
         let before = member.current.clone();
-        member.current.reconcile(id, &goal, reported, &mut self.owners);
-        swap_roles(&mut member.current, &member.target);
+        // If a member has missed a promotion, the first round can give it back the standby task that
+        // it reports. It would never report again, so the second round confirms that revocation.
+        for _ in 0..2 {
+            let owned = reported.map(|tasks| with_promotions(tasks, &member.current));
+            member.current.reconcile(id, &goal, owned.as_ref(), &mut self.owners);
+            swap_roles(&mut member.current, &member.target);
+        }
         if member.current == before {
             return false;
         }
