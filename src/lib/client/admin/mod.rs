@@ -18,6 +18,7 @@ mod share_groups;
 #[cfg(feature = "registry")]
 mod state_topic;
 mod streams_groups;
+mod tasks;
 mod topics;
 mod transactions;
 
@@ -35,7 +36,7 @@ pub use quorum::{Feature, QuorumInfo, QuorumMember};
 pub use reassign::Reassignment;
 pub use share_groups::ShareOffset;
 pub(crate) use streams_groups::streams_members;
-pub use streams_groups::{MemberTasks, TaskId};
+pub use tasks::{MemberTasks, TaskId};
 pub use topics::{CreatedTopic, NewPartitions, NewTopic};
 pub use transactions::{ActiveProducer, TransactionFilter, TransactionInfo, TransactionListing};
 

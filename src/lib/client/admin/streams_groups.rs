@@ -1,10 +1,11 @@
 //! Admin calls for streams groups (KIP-1071), whose members own tasks instead of partitions.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use super::groups::{is_other_type, subject};
-use super::{Admin, ClientError, GroupInfo, GroupKind, GroupMember, parse_partition};
+use super::{
+    Admin, ClientError, GroupInfo, GroupKind, GroupMember, MemberTasks, TaskId, parse_partition,
+};
 use crate::client::{CoordinatorKey, Effect, Outcome, Recipient, Topics};
 use crate::protocol::api::k88_streams_group_heartbeat::{StreamsGroupHeartbeatRequest, TaskIds};
 use crate::protocol::api::k89_streams_group_describe::{
@@ -15,36 +16,6 @@ use crate::types::{BrokerId, TopicName, TopicPartition};
 
 /// The member epoch of a heartbeat that leaves the group.
 const LEAVE_EPOCH: i32 = -1;
-
-/// The process and the tasks of a member of a streams group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberTasks {
-    /// The instance of the application. Each of its threads is a member.
-    pub process_id: String,
-    /// The `application.server` of the instance, as `HOST:PORT`.
-    pub endpoint: Option<String>,
-    /// The tasks that process records.
-    pub active: Vec<TaskId>,
-    /// The tasks that keep a copy of another member's state.
-    pub standby: Vec<TaskId>,
-    /// The tasks that restore their state before they become active.
-    pub warmup: Vec<TaskId>,
-}
-
-/// One partition of a subtopology. It is displayed as Kafka Streams logs it, such as `0_3`.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TaskId {
-    /// The id of the subtopology.
-    pub subtopology: String,
-    /// The partition that the task reads in each input topic.
-    pub partition: i32,
-}
-
-impl fmt::Display for TaskId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}_{}", self.subtopology, self.partition)
-    }
-}
 
 impl Admin {
     /// Returns `None` if the group is not a streams group or the broker does not support them.
