@@ -80,6 +80,9 @@ fn each_request_has_the_rights_of_its_kafka_user() {
     assert_eq!(rest.send("GET /topics", &[&bob], "").ok(), json!(["orders"]));
     assert_eq!(sandbox.run("consume salaries -e").assert_success().stdout, "by alice\n");
 
+    sandbox.run("acl add write --user bob --topic orders").assert_success();
+    rest.send("POST /topics/orders", &[&bob], "now allowed").ok();
+
     sandbox.run("user delete alice -y").assert_success();
     until("the deleted user is rejected", TEST_TIMEOUT, || {
         (rest.send("GET /topics", &[&alice], "").status == 401).then_some(())

@@ -64,7 +64,7 @@ fn a_writer_follows_a_topic_that_grows_or_is_recreated() {
     ok_words(&node, "topic create t -p 1", "");
     let rest = Rest::start(&Sandbox::new(), &format!("-b {}", node.address()));
     rest.post("/topics/t", FORM, "old").ok();
-    ok_words(&node, "topic grow t -p 3 -y", "");
+    ok_words(&node, "topic grow t 3 -y", "");
     assert_eq!(rest.post("/topics/t/partitions/2", FORM, "old").ok()["offsets"][0]["partition"], 2);
 
     ok_words(&node, "topic delete t -y", "");
@@ -103,6 +103,6 @@ fn plain_json_stays_out_of_a_topic_whose_records_have_schemas() {
     rest.post(encoded, NDJSON, "{\"id\":2}\n{\"id\":\"x\"}").assert_error(42203, "record 2");
     rest.post(encoded, FORM, r#"{"id":3}"#).ok();
     rest.post("/topics/t?value_schema=raw", FORM, r#"{"id":4}"#).ok();
-    let stored = klog(&node, &["consume", "t", "-e", "--value-schema", "raw"], b"").stdout;
+    let stored = klog(&node, &["consume", "t", "-e", "--raw"], b"").stdout;
     assert_eq!(stored, b"\0\0\0\0\x01\x02\n\0\0\0\0\x01\x06\n{\"id\":4}\n");
 }

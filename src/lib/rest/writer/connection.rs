@@ -71,7 +71,9 @@ impl Connection {
                 }
                 Err(PushError::Closed | PushError::Full { .. }) => {
                     self.is_closed.store(true, Ordering::Relaxed);
-                    writer.close_reason()
+                    let failure = Failure::of_closed_producer(&writer.close_reason());
+                    lock(&self.waiting).settle(tag, Err(failure));
+                    continue;
                 }
             };
             lock(&self.waiting).settle(tag, Err(Failure::of(&cause, false)));

@@ -46,7 +46,7 @@ pub type Outcome = std::result::Result<(PartitionIndex, RecordMetadata), Arc<Fai
 pub struct Failure {
     pub error: RestError,
     pub may_be_stored: bool,
-    /// Whether the topic or the cluster was replaced, so that a second attempt can succeed.
+    /// Whether the topic, the cluster or the producer is gone, so that a second attempt can succeed.
     is_stale: bool,
 }
 
@@ -61,6 +61,12 @@ impl Failure {
             error.message += "; the outcome is unknown: the record may have been stored";
         }
         Arc::new(Failure { error, may_be_stored, is_stale: is_replaced && !may_be_stored })
+    }
+
+    /// The cause may be gone, as after an ACL was added, so a new producer tries again.
+    fn of_closed_producer(cause: &ClientError) -> Arc<Failure> {
+        let error = Code::of_client(cause).with(cause);
+        Arc::new(Failure { error, may_be_stored: false, is_stale: true })
     }
 
     /// The failure of a record for which no report has come.
