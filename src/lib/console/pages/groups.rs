@@ -106,7 +106,7 @@ pub async fn show(request: &PageRequest) -> Result<Response> {
             "committed": row.committed.map(|committed| committed.offset.get()),
             "end": row.end.map(Offset::get),
             "lag": row.lag,
-            "age": row.committed.and_then(|committed| ages.of(&row.tp, committed.offset, &lags)),
+            "age": ages.of(row, &lags),
             "clients": Vec::from_iter(row.members.iter().map(|member| &member.client_id)),
         })
     });

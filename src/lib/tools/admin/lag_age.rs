@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::time::Duration;
 
-use super::groups::GroupState;
+use super::groups::{GroupState, PartitionLag};
 use super::lag::{LagSnapshot, TotalLag};
 use crate::client::{Client, ClientError, CommittedOffset, Consumer, Isolation};
 use crate::records::time::now_ms;
@@ -96,7 +96,15 @@ impl LagAges {
 
     /// Returns the age of the lag in one partition, in milliseconds. It is zero if no record is
     /// unread.
-    pub fn of(&self, tp: &TopicPartition, committed: Offset, lags: &LagSnapshot) -> Option<u64> {
+    pub fn of(&self, row: &PartitionLag<'_>, lags: &LagSnapshot) -> Option<u64> {
+        // Kafka can report a share group's start offset before records that the group has completed.
+        if row.lag == Some(0) {
+            return Some(0);
+        }
+        self.at(&row.tp, row.committed?.offset, lags)
+    }
+
+    fn at(&self, tp: &TopicPartition, committed: Offset, lags: &LagSnapshot) -> Option<u64> {
         if lags.lag(tp, committed)? == 0 {
             return Some(0);
         }
@@ -110,12 +118,14 @@ impl LagAges {
     /// Returns the highest age in the partitions of a group whose lag is `total`. Like that lag, it
     /// is zero only if the group is known to have caught up.
     pub fn highest(&self, commits: &Commits, total: TotalLag, lags: &LagSnapshot) -> Option<u64> {
-        total.value()?;
+        if total.value()? == 0 {
+            return Some(0);
+        }
         let mut highest_ms = 0;
         for (tp, committed) in commits {
             // The others are in deleted topics.
             if lags.end(tp, None).is_some() {
-                highest_ms = highest_ms.max(self.of(tp, committed.offset, lags)?);
+                highest_ms = highest_ms.max(self.at(tp, committed.offset, lags)?);
             }
         }
         (highest_ms > 0 || !total.is_partial).then_some(highest_ms)

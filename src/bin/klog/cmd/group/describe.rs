@@ -151,18 +151,16 @@ struct PartitionState<'a> {
 }
 
 impl<'a> PartitionState<'a> {
-    fn of(
-        PartitionLag { tp, committed, end, lag, members }: PartitionLag<'a>,
-        lags: &LagSnapshot,
-        ages: &LagAges,
-    ) -> Self {
+    fn of(row: PartitionLag<'a>, lags: &LagSnapshot, ages: &LagAges) -> Self {
+        let lag_age_ms = ages.of(&row, lags);
+        let PartitionLag { tp, committed, end, lag, members } = row;
         PartitionState {
             tp: PartitionKey::of(&tp),
             committed: committed.map(|commit| commit.offset.get()),
             metadata: committed.map(|commit| commit.metadata.as_str()),
             end: end.map(|offset| offset.get()),
             lag,
-            lag_age_ms: committed.and_then(|commit| ages.of(&tp, commit.offset, lags)),
+            lag_age_ms,
             member: members.last().map(|member| member.id.as_str()),
             members,
         }
