@@ -63,7 +63,7 @@ pub const PLANTED: &[(Bug, Invariant, u64)] = &[
     (Bug::RespondedEarly, Invariant::HighWatermark, 2),
     (Bug::GroupLogNotReplayed, Invariant::GroupOwnership, 1),
     (Bug::RevocationAssumed, Invariant::GroupOwnership, 6),
-    (Bug::ActiveTasksForgotten, Invariant::GroupOwnership, 0),
+    (Bug::ActiveTasksForgotten, Invariant::GroupOwnership, 2),
     (Bug::MarkersNotResent, Invariant::Liveness, 0),
     (Bug::OneMarkerEnough, Invariant::Atomicity, 8),
     (Bug::ReplicaDeletedEarly, Invariant::Durability, 3),
