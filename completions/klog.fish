@@ -31,7 +31,7 @@ complete -c klog -n "__fish_klog_needs_command" -l profile -d 'Use the brokers a
 complete -c klog -n "__fish_klog_needs_command" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
 complete -c klog -n "__fish_klog_needs_command" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_needs_command" -l password-command -d 'Get the SASL password or token from a command' -r
-complete -c klog -n "__fish_klog_needs_command" -l help-json -d 'Print all subcommands and flags as JSON'
+complete -c klog -n "__fish_klog_needs_command" -l help-json -d 'Print the flags of one command, or of all, as JSON'
 complete -c klog -n "__fish_klog_needs_command" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_needs_command" -l no-headers -d 'Omit the header line of tables'
 complete -c klog -n "__fish_klog_needs_command" -s q -l quiet -d 'Print only data and errors'
@@ -56,6 +56,7 @@ complete -c klog -n "__fish_klog_needs_command" -f -a "acl" -d 'Manage access co
 complete -c klog -n "__fish_klog_needs_command" -f -a "export" -d 'Print topics, users, ACLs, quotas and schemas as YAML'
 complete -c klog -n "__fish_klog_needs_command" -f -a "apply" -d 'Make a cluster match YAML files'
 complete -c klog -n "__fish_klog_needs_command" -f -a "serve" -d 'Run a broker'
+complete -c klog -n "__fish_klog_needs_command" -f -a "rest" -d 'Produce and consume over HTTP'
 complete -c klog -n "__fish_klog_needs_command" -f -a "mirror" -d 'Copy topics, configs and group offsets to another cluster'
 complete -c klog -n "__fish_klog_needs_command" -f -a "backup" -d 'Save records, groups, schemas and ACLs to a directory'
 complete -c klog -n "__fish_klog_needs_command" -f -a "restore" -d 'Write a backup to a cluster, as of any moment'
@@ -271,7 +272,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l sasl -d 'Require SASL, with a generated user' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l expose -d 'Add a listener that containers reach at HOST' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l with -d 'Also run services: registry, console' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l with -d 'Also run services: registry, console, rest' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l without -d 'Turn off saved options or services' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l set -d 'Set a broker config on every node (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l unset -d 'Remove a saved broker config (repeatable)' -r
@@ -298,7 +299,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s f -l file -d 'Read a cluster.yaml or a Docker Compose file' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l sasl -d 'Require SASL, with a generated user' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l expose -d 'Add a listener that containers reach at HOST' -r
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l with -d 'Also run services: registry, console' -r
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l with -d 'Also run services: registry, console, rest' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l without -d 'Turn off saved options or services' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l set -d 'Set a broker config on every node (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l topic -d 'Create a topic (repeatable)' -r
@@ -2053,6 +2054,27 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l no-headers -d 'Omit 
 complete -c klog -n "__fish_klog_using_subcommand serve" -s q -l quiet -d 'Print only data and errors'
 complete -c klog -n "__fish_klog_using_subcommand serve" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand serve" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klog -n "__fish_klog_using_subcommand rest" -l listen -d 'Listen address' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-origin -d 'Let the web pages of this origin use the proxy' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-host -d 'Also answer to this host name' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l tls-cert -d 'Serve HTTPS with this certificate' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l tls-key -d 'PEM private key, if not in the --tls-cert file' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l registry -d 'Schema registry' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -s b -l brokers -d 'Bootstrap brokers' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -s X -l property -d 'Set a Kafka client property (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -s F -l properties -d 'Read brokers and client properties from a file' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l profile -d 'Use the brokers and client properties of this profile' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l proxy -d 'Connect through a SOCKS5 proxy, such as ssh -D' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l address-map -d 'Reach a broker at another address (repeatable)' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l password-command -d 'Get the SASL password or token from a command' -r
+complete -c klog -n "__fish_klog_using_subcommand rest" -l read-only -d 'Reject all writes and commits'
+complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-anonymous -d 'Listen beyond loopback although the cluster has no logins'
+complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-http -d 'Take passwords without TLS beyond loopback'
+complete -c klog -n "__fish_klog_using_subcommand rest" -l json -d 'Print results and errors as JSON'
+complete -c klog -n "__fish_klog_using_subcommand rest" -l no-headers -d 'Omit the header line of tables'
+complete -c klog -n "__fish_klog_using_subcommand rest" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand rest" -s v -l verbose -d 'Print more detail'
+complete -c klog -n "__fish_klog_using_subcommand rest" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s t -l topic -d 'Mirror only this topic (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l exclude -d 'Leave out matching topics (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l prefix -d 'Put this before each topic\'s name in the target' -r
@@ -2332,6 +2354,6 @@ function __klog_has_names
 end
 complete -c klog -n __klog_has_names -f -a '$__klog_names'
 complete -c klog -n __klog_has_names -l api -l backlog -l compression -l config -l dead-letter -l deserializer -l error -l group -l log-level -l name -l offset -l port -l profile -l progress-topic -l property -l sasl -l set -l share -l to -l topic -l unset -l with -l without -s X -s c -s g -s o -s s -s t -s z -x -a '$__klog_names'
-for link in klog-produce klog-consume klog-cluster klog-browse klog-top klog-console klog-bench klog-topic klog-group klog-txn klog-schema klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-serve klog-mirror klog-backup klog-restore klog-log klog-profile klog-completions klog-links klog-man
+for link in klog-produce klog-consume klog-cluster klog-browse klog-top klog-console klog-bench klog-topic klog-group klog-txn klog-schema klog-config klog-user klog-quota klog-acl klog-export klog-apply klog-serve klog-rest klog-mirror klog-backup klog-restore klog-log klog-profile klog-completions klog-links klog-man
     complete -c $link -w (string replace - ' ' $link)
 end
