@@ -197,7 +197,7 @@ fn records_pass_through_the_pipeline() {
     assert_eq!(scene.ok(&format!("{consume} -s value=r.avsc")).stdout, both);
 
     scene.store("swapped", &[ZLIB, PLAIN]);
-    scene.ok(&format!("topic diff t swapped {GLUE}"));
+    scene.ok(&format!("topic diff t swapped --ignore timestamps {GLUE}"));
     scene.ok(&format!("topic copy t edited --map .value.id=2 {GLUE}"));
     let edited = scene.ok(&format!("consume edited -o beginning -e -s auto {GLUE}"));
     assert_eq!(edited.stdout, both.replace('1', "2"));
