@@ -138,8 +138,7 @@ impl Member {
             Step::Release => {
                 // After a failure, the next owner repeats some records.
                 let _ = self.commit_automatically().await;
-                let partitions = self.revoking.take().map(|(partitions, _)| partitions);
-                self.release(&partitions.unwrap_or_default());
+                self.finish_revocation();
                 Ok(())
             }
         };
@@ -181,6 +180,12 @@ impl Member {
         }
         self.limit_fetching();
         Ok(())
+    }
+
+    fn finish_revocation(&mut self) {
+        if let Some((partitions, _)) = self.revoking.take() {
+            self.release(&partitions);
+        }
     }
 
     fn release(&mut self, partitions: &Partitions) {
@@ -233,7 +238,10 @@ impl Member {
     pub async fn confirm(&mut self) -> Result<()> {
         self.unconfirmed.clear();
         self.has_lost_unconfirmed = false;
-        self.commit_automatically().await
+        let committed = self.commit_automatically().await;
+        // Otherwise each response from the buffer would make the group wait for another request.
+        self.finish_revocation();
+        committed
     }
 
     /// Removes the records of a response from the buffer, which the page was made from.

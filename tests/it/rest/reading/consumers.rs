@@ -45,7 +45,12 @@ impl<'a> Instance<'a> {
     /// Waits for records of at most `bytes_max`, and returns their values.
     #[track_caller]
     fn read(&self, bytes_max: usize) -> Vec<Value> {
-        let records = self.ok(&format!("GET /records?timeout=30000&max_bytes={bytes_max}"), "");
+        self.values(&format!("timeout=30000&max_bytes={bytes_max}"))
+    }
+
+    #[track_caller]
+    fn values(&self, query: &str) -> Vec<Value> {
+        let records = self.ok(&format!("GET /records?{query}"), "");
         records.as_array().unwrap().iter().map(|record| record["value"].clone()).collect()
     }
 
@@ -128,14 +133,13 @@ fn rebalance_neither_loses_nor_repeats_records() {
     let mut values = first.read(30);
     let second = Instance::subscribe(&cluster, "g", EARLIEST);
     until("a rebalance", TEST_TIMEOUT, || {
-        values.extend(first.read(3));
+        values.extend(first.values("timeout=50&max_bytes=3"));
         let assigned = first.ok("GET /assignments", "");
         (assigned["partitions"].as_array().unwrap().len() == 1).then_some(())
     });
     until("all records", TEST_TIMEOUT, || {
         for instance in [&first, &second] {
-            let records = instance.ok("GET /records?timeout=50", "");
-            values.extend(records.as_array().unwrap().iter().map(|record| record["value"].clone()));
+            values.extend(instance.values("timeout=50"));
         }
         (values.len() >= 600).then_some(())
     });
@@ -223,8 +227,6 @@ fn avro_is_wrapped_for_instances_and_plain_in_tails() {
     assert_eq!(instance.read(100), [value]);
     let decoded = cluster.ok("GET /topics/t/records?where=.value.note==%22a%22", "");
     assert_eq!(decoded["value"], json!({ "note": "a", "day": "1970-01-02" }));
-    assert_eq!(
-        cluster.send("GET /topics/t/records?raw=true", super::V2, "").1,
-        cluster.klog("consume t -e -J --raw")
-    );
+    let stored = cluster.ok("GET /topics/t/records?raw=true", "");
+    assert_eq!(stored["value"], "\0\0\0\0\u{1}\u{2}\u{2}a\u{2}");
 }
