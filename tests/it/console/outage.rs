@@ -79,7 +79,7 @@ fn every_page_names_an_outage_until_it_ends() {
 
 #[test]
 fn read_only_profile_cannot_control_nodes() {
-    let cluster = LocalCluster::up("-n 1");
+    let cluster = LocalCluster::up("");
     let create = format!("profile set ro -b {} --read-only", cluster.sandbox.brokers());
     cluster.sandbox.run(&create).assert_success();
     let console = console_of(&cluster, &["--profile", "ro"]);
