@@ -113,7 +113,8 @@ fn schemas_are_registered_and_then_named_by_id() {
         post(json!({ "value_schema_id": id, "records": [{ "key": 1 }] }))
             .assert_error(42201, "key_schema");
         post(json!({ "value_schema": "{", "records": [good] })).assert_error(42205, "");
-        let stored = ok_words(&node, &format!("consume {format} -e --registry {registry}"), "");
+        let stored =
+            ok_words(&node, &format!("consume {format} -e -s auto --registry {registry}"), "");
         assert_eq!(stored, "{\"name\":\"ada\"}\n".repeat(2));
     }
     let other_type = r#"{"value_schema_id":1,"records":[{"value":{"name":"ada"}}]}"#;

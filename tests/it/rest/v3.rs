@@ -84,7 +84,7 @@ fn each_record_of_a_body_gets_a_report_in_order() {
 
     let first = ok_words(&node, "consume t -o 0:1 -f %k|%s|%h|%T", "");
     assert_eq!(first, "key|} \"{|h=v|1612552482000");
-    let others = ok_words(&node, &format!("consume t -o 1 -e --registry {registry}"), "");
+    let others = ok_words(&node, &format!("consume t -o 1 -e -s auto --registry {registry}"), "");
     assert_eq!(others, "{\"id\":1}\n{\"id\":2}\n{\"id\":3}\n");
 }
 
