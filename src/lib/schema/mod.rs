@@ -278,13 +278,14 @@ pub struct DecodeOptions<'a> {
     /// Whether bytes that are not UTF-8 become marks, from which [`Scalars::Marked`] and `unmark`
     /// restore them. Otherwise they become U+FFFD.
     pub marks_invalid_utf8: bool,
-    /// Whether Avro is written in its own JSON encoding, which [`Scalars::AvroJson`] reads.
-    pub is_avro_json: bool,
+    /// Whether the JSON is that of the language's specification. Avro's is described at
+    /// [`Scalars::AvroJson`]. Protobuf's has JSON names, and 64-bit integers as strings.
+    pub is_standard_json: bool,
 }
 
 impl Default for DecodeOptions<'_> {
     fn default() -> Self {
-        DecodeOptions { fields: &Fields::All, marks_invalid_utf8: false, is_avro_json: false }
+        DecodeOptions { fields: &Fields::All, marks_invalid_utf8: false, is_standard_json: false }
     }
 }
 
