@@ -71,6 +71,18 @@ pub fn content_type(headers: &HeaderMap) -> &str {
     essence(headers.get(header::CONTENT_TYPE).and_then(|it| it.to_str().ok()).unwrap_or_default())
 }
 
+/// Returns whether the request's body is NDJSON, which goes by several names.
+pub fn has_json_lines(headers: &HeaderMap) -> bool {
+    let names = [
+        NDJSON,
+        "application/ndjson",
+        "application/jsonl",
+        "application/jsonlines",
+        "application/x-jsonlines",
+    ];
+    names.iter().any(|name| name.eq_ignore_ascii_case(content_type(headers)))
+}
+
 /// Returns the types in `Accept`, without parameters.
 pub fn accepted(headers: &HeaderMap) -> impl Iterator<Item = &str> {
     let lists = headers.get_all(header::ACCEPT).into_iter().filter_map(|it| it.to_str().ok());

@@ -7,7 +7,9 @@ use axum::body::{Body, HttpBody as _};
 use axum::http::{HeaderMap, Uri, header};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use serde::Deserialize;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::caller::Caller;
@@ -127,6 +129,16 @@ pub fn parse_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
     serde_json::from_slice(bytes).map_err(|error| {
         let code = if error.is_data() { Code::UNPROCESSABLE } else { Code::BAD_REQUEST };
         code.with(format!("invalid request body: {error}"))
+    })
+}
+
+/// Deserializes a whole number that may be in quotes, which Confluent's proxy allows.
+pub fn integer<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    input: D,
+) -> std::result::Result<T, D::Error> {
+    let json = <&'de RawValue>::deserialize(input)?.get();
+    serde_json::from_str(json.trim_matches('"')).map_err(|_| {
+        D::Error::custom(format!("expected a whole number in its range, found {json:.40}"))
     })
 }
 

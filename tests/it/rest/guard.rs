@@ -80,6 +80,11 @@ fn each_request_has_the_rights_of_its_kafka_user() {
     assert_eq!(rest.send("GET /topics", &[&bob], "").ok(), json!(["orders"]));
     assert_eq!(sandbox.run("consume salaries -e").assert_success().stdout, "by alice\n");
 
+    rest.send("POST /consumers/g", &[&bob], r#"{"name":"i"}"#).ok();
+    let topics = r#"{"topics":["orders","salaries"]}"#;
+    rest.send("POST /consumers/g/instances/i/subscription", &[&bob], topics)
+        .assert_error(40301, "salaries");
+
     sandbox.run("acl add write --user bob --topic orders").assert_success();
     rest.send("POST /topics/orders", &[&bob], "now allowed").ok();
 
@@ -106,6 +111,9 @@ fn a_read_only_profile_changes_nothing() {
     ] {
         rest.send(&request, &[], "").assert_error(40301, "read-only");
     }
+    rest.send("POST /consumers/g", &[], r#"{"name":"i"}"#).ok();
+    rest.send("POST /consumers/g/instances/i/subscription", &[], r#"{"topics":["t"]}"#)
+        .assert_error(40301, "assignments");
     assert_eq!(rest.get("/topics"), json!(["t"]));
 }
 

@@ -43,6 +43,7 @@ fn a_request_that_fails_says_so_in_its_status() {
     rest.post("/topics/t?keys=a", FORM, "x").assert_error(400, "unknown parameter 'keys'");
     rest.post("/topics/t?key=%ff", FORM, "x").assert_error(400, "UTF-8");
     rest.post("/topics/t?partition=7", FORM, "x").assert_error(40402, "no partition 7");
+    rest.post("/topics/t/partitions/0?partition=7", FORM, "x").assert_error(400, "different");
     rest.post("/topics/a%20b", FORM, "x").assert_error(400, "topic");
     rest.send("POST /topics/t", &["Content-Encoding: gzip"], "x").assert_error(415, "uncompressed");
     rest.send("POST /topics/t", &["Content-Length: 16777217"], "").assert_error(413, "16 MiB");
@@ -51,7 +52,8 @@ fn a_request_that_fails_says_so_in_its_status() {
     rest.post(&long_key, NDJSON, "1\n".repeat(20_000)).assert_error(413, "keys and headers");
     assert_eq!(ok_words(&node, "consume t -e", ""), "");
 
-    let reply = rest.post("/topics/t", NDJSON, format!("small\n{}\n", "x".repeat(2000)));
+    let reply =
+        rest.post("/topics/t?value_schema=raw", NDJSON, format!("small\n{}\n", "x".repeat(2000)));
     reply.assert_error(413, "MESSAGE_TOO_LARGE");
     let offsets = &reply.json()["offsets"];
     assert_eq!([&offsets[0]["offset"], &offsets[1]["offset"]], [&json!(0), &json!(null)]);
@@ -105,4 +107,16 @@ fn plain_json_stays_out_of_a_topic_whose_records_have_schemas() {
     rest.post("/topics/t?value_schema=raw", FORM, r#"{"id":4}"#).ok();
     let stored = klog(&node, &["consume", "t", "-e", "--raw"], b"").stdout;
     assert_eq!(stored, b"\0\0\0\0\x01\x02\n\0\0\0\0\x01\x06\n{\"id\":4}\n");
+}
+
+#[test]
+fn each_line_of_ndjson_must_be_json() {
+    let node = Node::start();
+    let rest = Rest::start(&Sandbox::new(), &format!("-b {}", node.address()));
+    for (body, line) in [("{}{}", 1), ("{}\r{}\r", 1), ("[\n{}\n]", 1), ("{}\n\n{\"a\":1,}\n", 3)] {
+        rest.post("/topics/t", NDJSON, body).assert_error(400, &format!("line {line} is not"));
+    }
+    rest.post("/topics/t", "application/jsonl", "1\n2\n").ok();
+    rest.post("/topics/t?value_schema=raw", NDJSON, "a\nb\n").ok();
+    assert_eq!(ok_words(&node, "consume t -e -f %s;", ""), "1;2;a;b;");
 }

@@ -120,3 +120,30 @@ fn schemas_are_registered_and_then_named_by_id() {
     let other_type = r#"{"value_schema_id":1,"records":[{"value":{"name":"ada"}}]}"#;
     rest.post("/topics/avro", &media_type("protobuf"), other_type).assert_error(42205, "AVRO");
 }
+
+#[test]
+fn protobuf_is_read_in_its_standard_json() {
+    let (node, registry) = node_with_registry();
+    let rest =
+        Rest::start(&Sandbox::new(), &format!("-b {} --registry {registry}", node.address()));
+    let schema = r#"syntax = "proto3";
+        message M { int64 big_n = 1; repeated uint64 ids = 2; map<sint64, int32> by_id = 3; }"#;
+    let value = json!({ "bigN": "9007199254740993", "ids": ["1"], "byId": { "-2": 3 } });
+    let request = json!({ "value_schema": schema, "records": [{ "value": value }] });
+    rest.post("/topics/t", &media_type("protobuf"), request.to_string()).ok();
+    let accept = format!("Accept: {}", media_type("protobuf"));
+    let records = rest.send("GET /topics/t/partitions/0/records?offset=0", &[&accept], "").ok();
+    assert_eq!(records[0]["value"], value);
+}
+
+#[test]
+fn a_number_may_be_in_quotes() {
+    let (node, registry) = node_with_registry();
+    let rest =
+        Rest::start(&Sandbox::new(), &format!("-b {} --registry {registry}", node.address()));
+    let post = |body: &str| rest.post("/topics/t", &media_type("avro"), body);
+    post(r#"{"value_schema":"\"int\"","value_schema_id":null,"records":[{"value":1}]}"#).ok();
+    post(r#"{"value_schema_id":"1","records":[{"value":2,"partition":"0"}]}"#).ok();
+    post(r#"{"value_schema_id":"one","records":[{"value":3}]}"#).assert_error(422, "whole number");
+    assert_eq!(ok_words(&node, &format!("consume t -e --registry {registry}"), ""), "1\n2\n");
+}

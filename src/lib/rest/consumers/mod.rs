@@ -276,14 +276,36 @@ async fn subscribe(to: Target, body: Body) -> Result<Response> {
             return Err(Code::UNPROCESSABLE.with("a subscription needs topics or a topic_pattern"));
         }
     };
+    check_subscription(&to.caller, &subscription).await?;
     to.call(Call::Subscribe(subscription)).await
+}
+
+/// Fails for a subscription that cannot work. A topic may be missing, since it can be created later.
+async fn check_subscription(caller: &Caller, subscription: &Subscription) -> Result<()> {
+    if caller.config.read_only {
+        return Err(Code::DENIED.with(
+            "this proxy is read-only and joins no group: post partitions to 'assignments' instead",
+        ));
+    }
+    let Subscription::Named(names) = subscription else { return Ok(()) };
+    // The group would silently assign no partitions of a topic that the user may not see.
+    for name in names {
+        if let Err(error) = caller.topic(name).await
+            && error.code != Code::UNKNOWN_TOPIC
+        {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// A partition in a request, with the members that only some routes use.
 #[derive(Deserialize)]
 struct Entry {
     topic: String,
+    #[serde(deserialize_with = "request::integer")]
     partition: i32,
+    #[serde(default, deserialize_with = "request::integer")]
     offset: Option<i64>,
     metadata: Option<String>,
 }

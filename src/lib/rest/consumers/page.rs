@@ -189,7 +189,7 @@ impl Encoder {
         }
 
         let deserializer = if is_key { keys } else { values };
-        let options = DecodeOptions { is_avro_json: true, ..DecodeOptions::default() };
+        let options = DecodeOptions { is_standard_json: true, ..DecodeOptions::default() };
         let start = out.len();
         match deserializer.decode_lenient(options, topic, bytes, header, out)? {
             Some((decoded, Some(anomaly))) => Err(SerdeError::Data(decoded.describe(&anomaly))),

@@ -79,7 +79,7 @@ async fn produce(
     let (parts, body) = request.into_parts();
     request::require_uncompressed(&parts.headers)?;
     let format = v2_format(media::content_type(&parts.headers))?;
-    let plain = PlainRequest::parse(&parts, format)?;
+    let plain = PlainRequest::parse(&parts, format, partition)?;
     let body = request::read_body(&caller, body).await?;
 
     let needs_schema = plain.needs_schema() || format.and_then(Format::schema_type).is_some();

@@ -3,6 +3,7 @@
 use axum::http::request::Parts;
 use bytes::Bytes;
 use encoding_rs::Encoding;
+use serde_json::value::RawValue;
 
 use super::Parsed;
 use crate::registry::serdes::RecordPart;
@@ -32,7 +33,11 @@ pub struct PlainRequest {
 
 impl PlainRequest {
     /// With a v2 format, only checks that the query asks for nothing that would be ignored.
-    pub fn parse(parts: &Parts, format: Option<Format>) -> Result<PlainRequest> {
+    pub fn parse(
+        parts: &Parts,
+        format: Option<Format>,
+        path_partition: Option<PartitionIndex>,
+    ) -> Result<PlainRequest> {
         if format.is_some() {
             let mut query =
                 form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
@@ -45,6 +50,10 @@ impl PlainRequest {
         }
 
         let params = Params::parse(&parts.uri, &PARAMS)?;
+        let partition = params.text("partition").map(request::partition).transpose()?;
+        if partition.zip(path_partition).is_some_and(|(query, path)| query != path) {
+            return Err(Code::BAD_REQUEST.with("the path and the query name different partitions"));
+        }
         let mut headers = Vec::new();
         for header in params.all("header") {
             let invalid = || format!("invalid header '{header}': expected NAME=VALUE");
@@ -61,9 +70,9 @@ impl PlainRequest {
             }
         }
         Ok(PlainRequest {
-            has_lines: media::content_type(&parts.headers).eq_ignore_ascii_case(media::NDJSON),
+            has_lines: media::has_json_lines(&parts.headers),
             key: params.text("key").map(|key| Bytes::copy_from_slice(key.as_bytes())),
-            partition: params.text("partition").map(request::partition).transpose()?,
+            partition,
             headers,
             value_schema: params.text("value_schema").map(str::to_owned),
         })
@@ -75,7 +84,8 @@ impl PlainRequest {
 
     /// Blocks if it needs a schema.
     pub fn records(self, caller: &Caller, topic: &TopicName, body: &Bytes) -> Result<Parsed> {
-        let mut values = if self.has_lines { lines(body)? } else { vec![body.clone()] };
+        let is_raw = self.value_schema.as_deref() == Some(RAW);
+        let mut values = if self.has_lines { lines(body, is_raw)? } else { vec![body.clone()] };
         // Each record gets a copy of the key and the headers.
         let headers = self.headers.iter();
         let header_bytes: usize =
@@ -107,8 +117,9 @@ impl PlainRequest {
     }
 }
 
-/// Returns the lines that are not blank, in UTF-8 and without their endings.
-fn lines(body: &Bytes) -> Result<Vec<Bytes>> {
+/// Returns the lines that are not blank, in UTF-8 and without their endings. Each must be JSON,
+/// unless `is_raw`.
+fn lines(body: &Bytes, is_raw: bool) -> Result<Vec<Bytes>> {
     let text = match Encoding::for_bom(body) {
         None => body.clone(),
         Some((encoding, mark_len)) if encoding == encoding_rs::UTF_8 => body.slice(mark_len..),
@@ -123,7 +134,7 @@ fn lines(body: &Bytes) -> Result<Vec<Bytes>> {
 
     let mut lines = Vec::new();
     let mut start = 0;
-    for end in memchr::memchr_iter(b'\n', &text).chain([text.len()]) {
+    for (end, number) in memchr::memchr_iter(b'\n', &text).chain([text.len()]).zip(1_usize..) {
         let line = &text[start..end];
         start = end + 1;
         if line.trim_ascii_start().is_empty() {
@@ -131,6 +142,13 @@ fn lines(body: &Bytes) -> Result<Vec<Bytes>> {
         }
         if lines.len() == RECORDS_MAX {
             return Err(request::too_many_records());
+        }
+        if !is_raw && let Err(error) = serde_json::from_slice::<&RawValue>(line) {
+            return Err(Code::BAD_REQUEST.with(format!(
+                "line {number} is not one JSON value (see column {}); with curl, use --data-binary, \
+                 because -d joins the lines; to store lines of any text, add ?value_schema={RAW}",
+                error.column()
+            )));
         }
         lines.push(text.slice_ref(line.strip_suffix(b"\r").unwrap_or(line)));
     }

@@ -24,8 +24,10 @@ struct ProduceRequest<'a> {
     #[serde(borrow)]
     records: Records<'a>,
     key_schema: Option<String>,
+    #[serde(default, deserialize_with = "request::integer")]
     key_schema_id: Option<i32>,
     value_schema: Option<String>,
+    #[serde(default, deserialize_with = "request::integer")]
     value_schema_id: Option<i32>,
 }
 
@@ -41,6 +43,7 @@ struct Record<'a> {
     key: Option<&'a RawValue>,
     #[serde(borrow)]
     value: Option<&'a RawValue>,
+    #[serde(default, deserialize_with = "request::integer")]
     partition: Option<i32>,
 }
 

@@ -13,6 +13,7 @@ use crate::rest::caller::Caller;
 use crate::rest::error::{Code, Result};
 use crate::rest::media::Format;
 use crate::rest::produce::embedded;
+use crate::rest::request;
 use crate::rest::schemas::{self, SchemaRef};
 use crate::rest::writer::{Batch, Draft};
 use crate::schema::{Scalars, SchemaType};
@@ -24,6 +25,7 @@ const STRING: &str = "STRING";
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record<'a> {
+    #[serde(default, deserialize_with = "request::integer")]
     partition_id: Option<i32>,
     headers: Option<Vec<RecordHeader>>,
     #[serde(borrow)]
@@ -47,7 +49,9 @@ struct Data<'a> {
     type_name: Option<String>,
     subject: Option<String>,
     subject_name_strategy: Option<Strategy>,
+    #[serde(default, deserialize_with = "request::integer")]
     schema_id: Option<i32>,
+    #[serde(default, deserialize_with = "request::integer")]
     schema_version: Option<i32>,
     schema: Option<String>,
     #[serde(borrow)]

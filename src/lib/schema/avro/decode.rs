@@ -20,7 +20,7 @@ pub(super) fn decode(
 ) -> Result<Option<Anomaly>, DataError> {
     let invalid_utf8 =
         if options.marks_invalid_utf8 { InvalidUtf8::Mark } else { InvalidUtf8::Replace };
-    let is_avro_json = options.is_avro_json;
+    let is_avro_json = options.is_standard_json;
     let limit = OutputLimit::new(payload, out);
     let decoder = Decoder { schema, input: Input(payload), invalid_utf8, is_avro_json, limit, out };
     let value_len = decoder.root(options.fields)?;

@@ -32,15 +32,22 @@ const TRUNCATED: &str = "truncated or invalid data";
 pub(super) fn decode(
     types: &Types,
     indexes: &[usize],
-    DecodeOptions { fields, marks_invalid_utf8, .. }: DecodeOptions<'_>,
+    DecodeOptions { fields, marks_invalid_utf8, is_standard_json }: DecodeOptions<'_>,
     payload: &[u8],
     out: &mut Vec<u8>,
 ) -> Result<Option<Anomaly>, DataError> {
     let mut stack = Vec::with_capacity(24);
     stack.push(Occurrence { bytes: payload, ..Occurrence::default() });
     let out_len_max = out.len() + OUTPUT_BYTES_MAX;
-    let mut decoder =
-        Decoder { types, stack, out, out_len_max, marks_invalid_utf8, wrong_wire_type: None };
+    let mut decoder = Decoder {
+        types,
+        stack,
+        out,
+        out_len_max,
+        marks_invalid_utf8,
+        is_standard_json,
+        wrong_wire_type: None,
+    };
     decoder.message(types.at(indexes)?, 0..1, fields, 0)?;
     Ok(decoder.wrong_wire_type.map(|error| Anomaly { kind: AnomalyKind::WireType, error }))
 }
@@ -66,6 +73,7 @@ struct Decoder<'a> {
     out: &'a mut Vec<u8>,
     out_len_max: usize,
     marks_invalid_utf8: bool,
+    is_standard_json: bool,
     /// The first field whose wire type differs from its declaration.
     wrong_wire_type: Option<DataError>,
 }
@@ -86,6 +94,9 @@ impl<'a> Decoder<'a> {
         match form {
             JsonForm::Unwrapped | JsonForm::Value => {
                 self.field(&message.fields[last.unwrap_or(0)], all.clone(), &Fields::All, depth)?
+            }
+            JsonForm::Scalar(ScalarForm::Decimal) if self.is_standard_json => {
+                self.object(message, all.clone(), used, depth)?
             }
             JsonForm::Scalar(form) => {
                 let written = self.scalar_message(form, &all);
@@ -237,7 +248,12 @@ impl<'a> Decoder<'a> {
             {
                 continue;
             }
-            self.key(&field.name);
+            if self.is_standard_json {
+                write_scalar(&field.json_name, self.out);
+                self.out.push(b':');
+            } else {
+                self.key(&field.name);
+            }
             let had_anomaly = self.wrong_wire_type.is_some();
             self.field(field, occurrences, used.unwrap_or(&Fields::All), depth)
                 .map_err(|error| error.in_field(&field.name))?;
@@ -286,9 +302,25 @@ impl<'a> Decoder<'a> {
     ) -> Result<(), DataError> {
         match self.types.of(field) {
             Some(message) => self.message(message, occurrences, used, depth)?,
-            None => write_value(field, self.last(occurrences), self.marks_invalid_utf8, self.out)?,
+            None => self.scalar(field, self.last(occurrences))?,
         }
         self.check_size()
+    }
+
+    #[inline]
+    fn scalar(&mut self, field: &Field, value: Occurrence<'_>) -> Result<(), DataError> {
+        let is_quoted = self.is_standard_json
+            && matches!(
+                field.kind,
+                Kind::Int64 | Kind::Uint64 | Kind::Sint64 | Kind::Fixed64 | Kind::Sfixed64
+            );
+        if !is_quoted {
+            return write_value(field, value, self.marks_invalid_utf8, self.out);
+        }
+        self.out.push(b'"');
+        write_value(field, value, self.marks_invalid_utf8, self.out)?;
+        self.out.push(b'"');
+        Ok(())
     }
 
     fn check_size(&self) -> Result<(), DataError> {
@@ -316,7 +348,7 @@ impl<'a> Decoder<'a> {
             while is_packed && !bytes.is_empty() {
                 let item = read(&mut bytes, field.number, field.wire_type)
                     .ok_or_else(|| field.mismatch(TRUNCATED))?;
-                write_value(field, item, self.marks_invalid_utf8, self.out)?;
+                self.scalar(field, item)?;
                 self.out.push(b',');
                 self.check_size()?;
             }
@@ -337,7 +369,7 @@ impl<'a> Decoder<'a> {
             let all = self.scan(entry, at..at + 1)?;
             let start = self.out.len();
             self.value(&entry.fields[0], self.find(&all, 0), &Fields::All, depth)?;
-            if entry.fields[0].kind != Kind::String {
+            if self.out[start] != b'"' {
                 self.out.insert(start, b'"');
                 self.out.push(b'"');
             }

@@ -42,6 +42,7 @@ pub(super) struct MessageType {
 pub(super) struct Field {
     /// Needs no escaping in JSON. An extension has its full name in brackets.
     pub name: String,
+    pub json_name: String,
     pub number: u32,
     pub kind: Kind,
     /// The wire type of one value.
@@ -104,7 +105,7 @@ impl Types {
     }
 }
 
-/// Converts a field or extension descriptor to a `Field` and its JSON name. It is a macro because
+/// Converts a field or extension descriptor to a `Field`. It is a macro because
 /// the two descriptors have the same methods but share no public trait.
 macro_rules! convert_field {
     ($field:ident, $name:expr, $positions:ident) => {{
@@ -124,8 +125,9 @@ macro_rules! convert_field {
         let oneof = if proto.proto3_optional() { None } else { proto.oneof_index };
         let wire_type = if $field.is_group() { WireType::StartGroup } else { kind.wire_type() };
         let message = kind.as_message().map(|message| $positions[message.full_name()]);
-        let converted = Field {
+        Field {
             name: $name.to_owned(),
+            json_name: $field.json_name().to_owned(),
             number: $field.number(),
             kind,
             wire_type,
@@ -133,8 +135,7 @@ macro_rules! convert_field {
             oneof,
             requires_utf8: $field.parent_file().syntax() == Syntax::Proto3,
             message,
-        };
-        (converted, $field.json_name().to_owned())
+        }
     }};
 }
 
@@ -161,7 +162,7 @@ impl MessageType {
     }
 
     fn new(message: &MessageDescriptor, positions: &HashMap<String, usize>) -> MessageType {
-        let mut fields: Vec<(Field, String)> = Vec::new();
+        let mut fields: Vec<Field> = Vec::new();
         for field in message.fields() {
             fields.push(convert_field!(field, field.name(), positions));
         }
@@ -170,11 +171,11 @@ impl MessageType {
                 fields.push(convert_field!(extension, extension.json_name(), positions));
             }
         }
-        fields.sort_by_key(|(field, _)| field.number);
-        let (fields, json_names): (Vec<Field>, Vec<String>) = fields.into_iter().unzip();
+        fields.sort_by_key(|field| field.number);
 
         // A field's name takes precedence over another field's JSON name.
-        let mut by_name: HashMap<String, usize> = json_names.into_iter().zip(0..).collect();
+        let mut by_name: HashMap<String, usize> =
+            fields.iter().map(|field| field.json_name.clone()).zip(0..).collect();
         for (at, field) in fields.iter().enumerate() {
             by_name.insert(field.name.clone(), at);
         }

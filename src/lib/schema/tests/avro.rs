@@ -57,7 +57,7 @@ fn avro_json_wraps_unions_and_ignores_logical_types() {
             "02020261040002000000000000e03f00",
         ),
     ];
-    let options = crate::schema::DecodeOptions { is_avro_json: true, ..Default::default() };
+    let options = crate::schema::DecodeOptions { is_standard_json: true, ..Default::default() };
     for (schema, json, expected) in rows {
         let schema = avro(schema);
         let mut payload = Vec::new();

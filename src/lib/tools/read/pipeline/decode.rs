@@ -472,7 +472,7 @@ impl PartDecoder {
             let options = DecodeOptions {
                 fields,
                 marks_invalid_utf8: policy.marks_invalid_utf8,
-                is_avro_json: false,
+                is_standard_json: false,
             };
             self.state = self.decode(record, options, policy, problems);
             self.is_partial = !is_whole
