@@ -52,7 +52,7 @@ struct RestArgs {
     /// can point its own name at it. Repeat it for several. '*' allows all names.
     #[arg(long, value_name = "NAME", value_parser = host_name)]
     allow_host: Vec<String>,
-    /// Listen beyond loopback although the cluster has no logins
+    /// Listen beyond loopback without logins
     #[arg(long)]
     allow_anonymous: bool,
     /// Take passwords without TLS beyond loopback
