@@ -30,7 +30,9 @@ fn growing_is_refused_for_schemas_and_confirmed_for_compacted_topics() {
 
     let (_, body) = post("prices", "grow", "partitions=2");
     assert!(body.contains("is compacted") && partitions("prices") == "1", "{body}");
-    assert_eq!(post("prices", "grow", "partitions=2&confirmed=on").0, 200);
+    let question: serde_json::Value = serde_json::from_str(&body).unwrap();
+    let consent = format!("partitions=2&confirmed={}", question["state"].as_str().unwrap());
+    assert_eq!(post("prices", "grow", &consent).0, 200);
     assert_eq!(partitions("prices"), "2");
 }
 
