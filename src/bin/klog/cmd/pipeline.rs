@@ -60,7 +60,7 @@ pub struct PipelineArgs {
     pub grep: Vec<String>,
     /// Only this share of the keys, e.g. 1%
     ///
-    /// A hash of the key decides, so a key keeps all of its records, and every run and topic gets
+    /// A hash of the decoded key decides, so a key keeps all of its records, and every run selects
     /// the same keys. Records without a key are sampled one by one.
     #[arg(long, value_name = "PERCENT", hide_short_help = true)]
     pub sample: Option<String>,

@@ -84,7 +84,8 @@ fn default_value(key: &Key) -> String {
         Some(value) => code(value),
     };
     let overrides = BrokerConfig::fixed(&Settings::new());
-    match overrides.get(key.name) {
+    let inherited = || key.synonyms.iter().find_map(|synonym| overrides.get(synonym.name));
+    match overrides.get(key.name).or_else(inherited) {
         Some(value) => format!("`{value}` (Kafka: {default})"),
         None => default,
     }
