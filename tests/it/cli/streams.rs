@@ -157,6 +157,26 @@ fn live_members_protect_the_offsets_until_they_are_kicked() {
 }
 
 #[test]
+fn rewind_keeps_the_offsets_in_repartition_topics() {
+    let node = start();
+    join(&node, &["a"], (4, 0));
+    ok_words(&node, "group kick app a -y", "");
+    ok_words(&node, "produce app-r-repartition -p 0", "a\nb\n");
+    for (target, repartition, source) in [
+        ("1 -t app-r-repartition:0", 1, 1),
+        ("-1", 1, 0),
+        ("latest", 2, 2),
+        ("earliest", 2, 0),
+        ("earliest -t app-r-repartition", 0, 0),
+    ] {
+        ok_words(&node, &format!("group reset app -y --to={target}"), "");
+        let offsets = ok_words(&node, "group export app", "");
+        assert!(offsets.contains(&format!("repartition,0,{repartition}\n")), "{target}: {offsets}");
+        assert!(offsets.contains(&format!("small,0,{source}\n")), "{target}: {offsets}");
+    }
+}
+
+#[test]
 fn copies_of_a_cluster_keep_the_offsets_and_the_configs() {
     let source = start();
     join(&source, &["a"], (4, 0));

@@ -10,6 +10,7 @@ use crate::records::offset_expr::{OffsetExpr, parse_offset};
 use crate::records::offsets_csv::GroupOffsets;
 use crate::records::text::{count_of, list_of};
 use crate::tools::admin::groups::{GroupState, fetch_offsets};
+use crate::tools::admin::wait::repartition;
 use crate::tools::checkpoint::{self, CHECKPOINT_RETENTION, CheckpointOwner};
 use crate::tools::offsets::{self, Watermarks};
 use crate::tools::{Reporter, ToolError, ToolErrorKind};
@@ -119,7 +120,12 @@ impl ResetPlan {
         let admin = client.admin();
         let group = GroupState::fetch(&admin, group).await?;
         require_inactive(&group.info)?;
-        let scope = scope(client, &group, target, topics).await?;
+        let mut scope = scope(client, &group, target, topics).await?;
+        if let Some(scope) = &mut scope
+            && topics.is_empty()
+        {
+            exclude_repartition_topics(&group.info, target, scope, reporter);
+        }
         let sources = source_commits(&admin, &group, target).await?;
 
         let is_position = matches!(target, ResetTarget::Offset(_));
@@ -355,6 +361,33 @@ async fn scope(
         .map(|(topic, partitions)| offsets::list_partitions(client, topic, partitions.as_ref()))
         .collect();
     Ok(Some(try_concurrently(requests).await?.concat()))
+}
+
+/// Leaves the repartition topics of a streams group where they are. The application writes their
+/// records again when it rereads its sources, so rewinding both would process each record twice.
+fn exclude_repartition_topics(
+    info: &GroupInfo,
+    target: &ResetTarget,
+    scope: &mut Vec<TopicPartition>,
+    reporter: &dyn Reporter,
+) {
+    let never_rewinds =
+        matches!(target, ResetTarget::Offset(OffsetExpr::End) | ResetTarget::Current);
+    if info.kind != GroupKind::Streams || never_rewinds {
+        return;
+    }
+
+    let is_repartition = |tp: &TopicPartition| repartition::is_named_after(&info.group, &tp.topic);
+    let excluded: BTreeSet<String> =
+        scope.iter().filter(|tp| is_repartition(tp)).map(|tp| tp.topic.to_string()).collect();
+    scope.retain(|tp| !is_repartition(tp));
+    if !excluded.is_empty() {
+        reporter.info(&format!(
+            "keeping the offsets in repartition topics, which the application fills from its \
+             source topics: {}",
+            list_of(excluded)
+        ));
+    }
 }
 
 fn nothing_to_reset(

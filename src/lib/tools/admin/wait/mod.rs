@@ -6,7 +6,7 @@
 mod group;
 pub(in crate::tools) mod last_record;
 mod obligation;
-mod repartition;
+pub(super) mod repartition;
 mod topic;
 
 use std::time::Duration;

@@ -8,7 +8,7 @@ const SUFFIXES: &[&str] =
     &["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
 
 /// Returns whether `topic` is named like a repartition topic of the application id `group`.
-pub(super) fn is_named_after(group: &str, topic: &TopicName) -> bool {
+pub(in crate::tools::admin) fn is_named_after(group: &str, topic: &TopicName) -> bool {
     let rest = topic.as_str().strip_prefix(group).unwrap_or_default();
     rest.starts_with('-') && SUFFIXES.iter().any(|suffix| rest.ends_with(suffix))
 }
