@@ -164,6 +164,10 @@ fn kerberos_hint(cause: KerberosFailure) -> &'static str {
             "set this machine's clock, which must be within 5 minutes of the KDC's, and run \
              'kinit' again unless you use a keytab"
         }
+        KerberosFailure::NotSelected => {
+            "for Kerberos, set -X sasl.mechanism=GSSAPI, and run 'kinit PRINCIPAL' or set -X \
+             sasl.kerberos.keytab=FILE"
+        }
         KerberosFailure::Rejected => {
             "the broker rejected a ticket of the KDC: check that the clocks of this machine and \
              the broker are within 5 minutes, and run 'kinit' again; the broker's log has the reason"

@@ -23,7 +23,7 @@ use crate::schema::{DataError, SchemaError};
 pub use deserializer::NEEDS_GLUE;
 pub use deserializer::{Decoded, Decoding, Deserializer, has_schema_id};
 pub use file::{FileSelector, LocalSchema, SchemaFile, ensure_registered};
-pub use glue::has_glue_header;
+pub use glue::{has_glue_header, has_glue_zlib};
 #[cfg(feature = "console")]
 pub use id_translator::IdTranslator;
 pub use prefix::SchemaId;
