@@ -239,6 +239,35 @@ fn records_without_their_registry_name_glue() {
 }
 
 #[test]
+fn compressed_records_are_not_searched_as_stored() {
+    let scene = Scene::with_broker();
+    scene.store("t", &[ZLIB]);
+    let grep = "consume t -o beginning -e --grep id -f %o";
+    scene.run(grep).assert_failure(1, &["glue://REGION/REGISTRY"]);
+    assert_eq!(scene.ok(&format!("{grep} {GLUE}")).stdout, "0");
+    assert_eq!(scene.ok(&format!("{grep} -s raw")).stdout, "");
+
+    scene.store("plain", &[PLAIN, &ZLIB.replace("789c", "6964")]);
+    assert_eq!(scene.ok("consume plain -o beginning -e --grep id -f %o").stdout, "1");
+}
+
+#[test]
+fn diff_decodes_with_glue_on_either_side() {
+    let scene = Scene::with_broker();
+    scene.store("a", &[PLAIN, ZLIB]);
+    scene.store("b", &[PLAIN, PLAIN]);
+    scene.store("edited", &[PLAIN, &PLAIN.replace("9002", "9004")]);
+    let to = format!("--ignore timestamps --to {}", scene.node.as_ref().unwrap().address());
+    let [glue, confluent] = ["glue://eu-west-1/shop", scene.glue.url.as_str()];
+    for [first, second] in [[glue, confluent], [confluent, glue]] {
+        let flags = format!("{to} --registry {first} --to-registry {second}");
+        scene.ok(&format!("topic diff a b {flags}"));
+        let output = scene.run(&format!("topic diff a edited {flags}")).assert_failure(1, &[]);
+        assert!(output.stdout.contains("1 changed"), "{output:?}");
+    }
+}
+
+#[test]
 fn copies_and_backups_keep_the_bytes() {
     let scene = Scene::with_broker();
     scene.store("t", &[PLAIN, ZLIB]);

@@ -23,6 +23,8 @@ use crate::schema::DataError;
 pub(super) const MAGIC: u8 = 3;
 pub(super) const PLAIN: u8 = 0;
 pub(super) const ZLIB: u8 = 5;
+/// The first byte of a zlib stream with the default window (RFC 1950).
+const DEFLATE: u8 = 0x78;
 const HEADER_LEN: usize = 18;
 /// zlib expands up to a thousand times.
 const INFLATED_BYTES_MAX: usize = 64 << 20;
@@ -49,6 +51,12 @@ impl RecordPart {
 pub fn has_glue_header(bytes: &[u8]) -> bool {
     let [MAGIC, PLAIN | ZLIB, rest @ ..] = bytes else { return false };
     rest.first_chunk::<16>().is_some_and(|uuid| matches!(uuid[6] >> 4, 1..=8) && uuid[8] >> 6 == 2)
+}
+
+/// Returns whether a key or a value has Glue's header, and then the start of a zlib stream.
+#[inline]
+pub fn has_glue_zlib(bytes: &[u8]) -> bool {
+    is_compressed(bytes, None) && has_glue_header(bytes) && bytes.get(HEADER_LEN) == Some(&DEFLATE)
 }
 
 /// Returns the prefix of an uncompressed payload of the codec's message.

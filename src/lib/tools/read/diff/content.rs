@@ -44,15 +44,30 @@ pub(super) struct ContentReader {
 struct PartReader {
     /// `None` if stored bytes are compared.
     deserializer: Option<Deserializer>,
+    /// Uses the other topic's registry for what this topic's cannot decode.
+    fallback: Option<Deserializer>,
     decoded: Vec<u8>,
     canonical: Vec<u8>,
 }
 
 impl ContentReader {
-    pub fn new(topic: &str, registry: Option<&RegistryClient>, is_raw: bool) -> ContentReader {
+    /// Takes the topic's registry, and that of the topic that it is compared with.
+    pub fn new(
+        topic: &str,
+        [registry, other]: [Option<&RegistryClient>; 2],
+        is_raw: bool,
+    ) -> ContentReader {
+        // A copy keeps Glue's UUIDs, whichever registry its cluster has. Only between two of
+        // Confluent's registries can one id name different schemas.
+        let fallback = other.filter(|other| {
+            registry
+                .is_some_and(|own| own.url() != other.url() && (own.is_glue() || other.is_glue()))
+        });
         let reader = |part| PartReader {
             deserializer: (!is_raw)
                 .then(|| Deserializer::new(part, Decoding::Auto, registry.cloned())),
+            fallback: fallback
+                .map(|other| Deserializer::new(part, Decoding::Auto, Some(other.clone()))),
             decoded: Vec::new(),
             canonical: Vec::new(),
         };
@@ -143,7 +158,14 @@ impl PartReader {
         let Some(stored) = stored else { return Ok(Part::Null) };
         let Some(deserializer) = &mut self.deserializer else { return Ok(Part::Stored(stored)) };
         self.decoded.clear();
-        match deserializer.decode(topic, stored, header, &mut self.decoded) {
+        let mut result = deserializer.decode(topic, stored, header, &mut self.decoded);
+        if let Some(fallback) = &mut self.fallback
+            && matches!(result, Ok(None) | Err(SerdeError::Data(_)))
+        {
+            self.decoded.clear();
+            result = fallback.decode(topic, stored, header, &mut self.decoded);
+        }
+        match result {
             Ok(Some(decoded)) if decoded.is_json => {
                 self.canonical.clear();
                 canonical_json::write(&mut self.canonical, &self.decoded);

@@ -113,7 +113,11 @@ pub fn compare(
 ) -> Result<Diff, DiffError> {
     let hasher = SipHasher13::new_with_keys(fastrand::u64(..), fastrand::u64(..));
     let run = Run { params, hasher, reporter, progress, offsets_count: Cell::new(0) };
-    let mut sides = [SideReader::new(0, a, &run), SideReader::new(1, b, &run)];
+    let [registry_a, registry_b] = [a.registry.clone(), b.registry.clone()];
+    let mut sides = [
+        SideReader::new(0, a, registry_b.as_ref(), &run),
+        SideReader::new(1, b, registry_a.as_ref(), &run),
+    ];
     let mut tally = Tally { diff: Diff::default(), shown_max: params.shown_max };
     match params.mode {
         DiffMode::InOrder { .. } => in_order::compare(&mut sides, &mut tally)?,

@@ -38,11 +38,17 @@ pub(super) struct SideReader<'a> {
 }
 
 impl<'a> SideReader<'a> {
-    pub fn new(index: usize, topic: DiffTopic<'a>, run: &'a Run<'a>) -> SideReader<'a> {
+    pub fn new(
+        index: usize,
+        topic: DiffTopic<'a>,
+        other_registry: Option<&RegistryClient>,
+        run: &'a Run<'a>,
+    ) -> SideReader<'a> {
         let DiffTopic { endpoint, name, ranges, registry } = topic;
+        let registries = [registry.as_ref(), other_registry];
         SideReader {
             index,
-            contents: ContentReader::new(name.as_str(), registry.as_ref(), run.params.is_raw),
+            contents: ContentReader::new(name.as_str(), registries, run.params.is_raw),
             name,
             run,
             unread: ranges,

@@ -12,7 +12,7 @@ use crate::records::record::{HeaderView, RecordView};
 use crate::registry::RegistryClient;
 use crate::registry::serdes::{
     Decoded, Decoding, Deserializer, NEEDS_GLUE, RecordPart, SerdeError, has_glue_header,
-    has_schema_id,
+    has_glue_zlib, has_schema_id,
 };
 use crate::schema::{
     AnomalyKind, Declaration, DecodeOptions, Fields, Scalars, Schema, SchemaType, may_have_marks,
@@ -482,7 +482,9 @@ impl PartDecoder {
         let error = match &self.state {
             State::Failed(error) => policy.error(&format!("the {part}"), record, error),
             State::Stored | State::Decoded(_)
-                if need == Need::Parsed && !policy.has_registry && self.lacks_schema(record) =>
+                if !policy.has_registry
+                    && self.needs_schema(record, need)
+                    && self.lacks_schema(record) =>
             {
                 let reason = if self.inner_bytes(record).is_some_and(has_glue_header) {
                     NEEDS_GLUE
@@ -502,6 +504,14 @@ impl PartDecoder {
             return Ok(());
         }
         policy.use_stored_or_fail(error, problems)
+    }
+
+    /// Returns whether the result would be wrong for the encoded bytes. A search finds text in
+    /// those, unless they are compressed.
+    #[inline]
+    fn needs_schema(&self, record: &RecordView<'_>, need: Need) -> bool {
+        need == Need::Parsed
+            || (need == Need::Read && self.inner_bytes(record).is_some_and(has_glue_zlib))
     }
 
     /// Returns whether the part, or its inner key, names a schema and was not decoded.
