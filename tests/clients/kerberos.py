@@ -197,6 +197,8 @@ def errors(klog, kdc, kdc_port):
     yield "an expired ticket", "exit 1\n.*ticket has expired.*new ticket with 'kinit'", run(*topics, "cache", KRB5CCNAME="expired.cache")
     outcome = run(*topics, "cache", "-X", "sasl.kerberos.service.name=kafak")
     yield "an unknown service principal", f"exit 1\n.*kafak/localhost@{REALM} not found.*check sasl.kerberos.service.name", outcome
+    password = ["-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=a", "-X", "sasl.password=b"]
+    yield "a password", "exit 1\n.*offers GSSAPI.*sasl.mechanism=GSSAPI", run(*topics, "cache", *password)
     outcome = run(*late, *topics, "first", KRB5_CONFIG=write_krb5_conf("no-sync.conf", kdc_port, "kdc_timesync = 0"))
     yield "a clock that the KDC rejects", "exit 1\n.*Clock skew too great.*set this machine's clock", outcome
     yield "a clock that the broker rejects", "exit 1\n.*check that the clocks", run(*late, *topics, "cache")

@@ -103,6 +103,8 @@ pub enum KerberosFailure {
     ClockSkew,
     /// The broker rejected the ticket. Kafka does not say why.
     Rejected,
+    /// The broker offers only Kerberos, and the client has selected another mechanism.
+    NotSelected,
     /// Any other reason.
     Other,
 }

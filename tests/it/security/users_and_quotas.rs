@@ -443,6 +443,7 @@ fn errors_name_the_credentials_to_change() {
             1,
             "sasl.password is not set",
         ),
+        ("", "topic list -X security.protocol=SASL_PLAINTEXT", 2, "sasl.mechanism=GSSAPI\n"),
         ("", "topic list -X sasl.mechanism=PLAIN", 2, "set sasl.username and sasl.password\n"),
         ("saved", "topic list -X sasl.username=alice", 2, "set sasl.mechanism\n"),
     ] {

@@ -196,7 +196,7 @@ fn missing_properties(config: &SecurityConfig, has_command: bool) -> &'static st
     ) {
         (true, true, true) => {
             "security.protocol requires SASL credentials: set sasl.mechanism, sasl.username and \
-             sasl.password"
+             sasl.password, or for Kerberos only sasl.mechanism=GSSAPI"
         }
         (true, true, false) => {
             "security.protocol requires SASL credentials: set sasl.mechanism and sasl.username"
@@ -280,7 +280,9 @@ impl SaslExchange<'_> {
             }
             code => code.to_string(),
         };
-        Err(self.error(reason, None))
+        let needs_kerberos = mechanism != GSSAPI && response.mechanisms == [GSSAPI];
+        let cause = needs_kerberos.then_some(AuthFailure::Kerberos(KerberosFailure::NotSelected));
+        Err(self.error(reason, cause))
     }
 
     /// Runs the SCRAM exchange (RFC 5802).

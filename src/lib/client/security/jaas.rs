@@ -43,12 +43,14 @@ const AWS_KEY_OPTION: &str = "awsRoleAccessKeyId";
 const KERBEROS_MODULE: &str = "Krb5LoginModule";
 /// The options of a `Krb5LoginModule` that klog applies, and those that change nothing for a client
 /// that never prompts and always reads `krb5.conf`.
-const KERBEROS_OPTIONS: [&str; 11] = [
+const KERBEROS_OPTIONS: [&str; 13] = [
     "keyTab",
     "principal",
     "serviceName",
     "ticketCache",
+    "useCcache",
     "useKeyTab",
+    "useKeytab",
     "useTicketCache",
     "client",
     "doNotPrompt",
@@ -140,7 +142,12 @@ fn kerberos_module_properties(options: &BTreeMap<&str, String>) -> Vec<(&'static
     let option = |name: &str| options.get(name).map_or("", String::as_str);
     let is_true = |name: &str| option(name).eq_ignore_ascii_case("true");
     let principal = option("principal");
-    let keytab = KerberosConfig::file_path(option("keyTab"));
+    // IBM's module has other names for the two files.
+    let file = |name: &str, ibm_name: &str| {
+        let value = options.get(name).or_else(|| options.get(ibm_name));
+        KerberosConfig::file_path(value.map_or("", String::as_str))
+    };
+    let keytab = file("keyTab", "useKeytab");
 
     // Java tries the cache first. A keytab gives the same identity if the principal is named, and
     // its tickets never run out.
@@ -153,7 +160,7 @@ fn kerberos_module_properties(options: &BTreeMap<&str, String>) -> Vec<(&'static
         ("sasl.mechanism", LoginMechanism::Gssapi.name()),
         ("sasl.kerberos.principal", principal),
         ("sasl.kerberos.keytab", if uses_keytab { keytab } else { "" }),
-        ("sasl.kerberos.ticket.cache", KerberosConfig::file_path(option("ticketCache"))),
+        ("sasl.kerberos.ticket.cache", file("ticketCache", "useCcache")),
     ];
     if !option("serviceName").is_empty() {
         properties.push(("sasl.kerberos.service.name", option("serviceName")));
@@ -289,6 +296,8 @@ mod tests {
             ("useTicketCache=true ticketCache='FILE:/c' serviceName=k", ["", "", "/c", "k"]),
             ("useKeyTab=true keyTab='PATH' principal='a@R'", ["a@R", path, "", "old"]),
             ("keyTab='file:PATH'", ["", path, "", "old"]),
+            ("useKeytab='file:PATH' principal=a", ["a", path, "", "old"]),
+            ("useCcache='file:/c'", ["", "", "/c", "old"]),
             ("useKeyTab=false keyTab='PATH'", ["", "", "", "old"]),
             ("useTicketCache=true keyTab='PATH' principal=a", ["a", "", "", "old"]),
             ("useTicketCache=true useKeyTab=true keyTab='PATH'", ["", "", "", "old"]),
