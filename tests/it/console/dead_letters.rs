@@ -70,6 +70,27 @@ fn record_page_redrives_only_its_record() {
 }
 
 #[test]
+fn later_records_do_not_move_a_redrive_that_counts_from_the_end() {
+    for (range, expected) in [("from=-2", "c\nd\n"), ("from=-3&to=-1", "b\nc\n")] {
+        let node = Node::start();
+        ok(&node, &["topic", "create", "orders", "dlt"], b"");
+        ok(&node, &["produce", "dlt"], b"a\nb\nc\nd\n");
+        let console = Console::start(&node);
+        let path = format!("/topics/dlt/redrive?target=orders&{range}");
+        let preview = console.get(&format!("{path}&preview=on"));
+        let fields = ["now", "records", "id", "start", "end"].map(|name| {
+            let rest = preview.split_once(&format!("name=\"{name}\" value=\"")).unwrap().1;
+            format!("{name}={}", rest.split_once('"').unwrap().0)
+        });
+
+        ok(&node, &["produce", "dlt"], b"late\n");
+        let (_, response) = console.send("POST", &path, &fields.join("&"));
+        assert!(response.contains("Sent 2 records"), "{range}: {response}");
+        assert_eq!(ok(&node, &["consume", "orders", "-e"], b""), expected.as_bytes(), "{range}");
+    }
+}
+
+#[test]
 fn resend_defaults_to_the_original_topic_without_error_headers() {
     let node = node_with_dead_letters(&["orders", "__consumer_offsets", "not a topic"]);
     let console = Console::start(&node);

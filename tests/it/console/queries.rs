@@ -240,7 +240,8 @@ fn filtered_redrive_goes_on_without_its_page() {
     let id = preview.split_once(r#"name="id" value=""#).unwrap().1.split('"').next().unwrap();
 
     let trace = || setup.sandbox.run("topic count work --json").assert_success().stdout;
-    let request = setup.console.open("POST", path, "", &format!("records=3000&end=6000&id={id}"));
+    let request =
+        setup.console.open("POST", path, "", &format!("records=3000&start=0&end=6000&id={id}"));
     // The expression's process shows that the console has taken the request.
     until("the redrive starts", TEST_TIMEOUT, || {
         (setup.console.has_child() || trace().contains("3000")).then_some(())

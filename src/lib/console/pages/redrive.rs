@@ -4,6 +4,7 @@
 //! scans that send one chunk.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use axum::http::header;
@@ -73,13 +74,14 @@ pub async fn preview(request: &PageRequest) -> Result<Response> {
 fn describe(plan: &Redrive) -> Value {
     let counts =
         plan.counts.iter().map(|count| json!([count.target.as_str(), count.error, count.records]));
+    let offsets = plan.offsets.iter().map(|range| [range.start.get(), range.end.get()]);
     json!({
         "counts": Vec::from_iter(counts),
         "id": id_text(plan.source().id),
         "records": plan.records(),
         "already_sent": plan.already_sent,
         "held_back": plan.outcome_before_sending().held_back,
-        "ends": Vec::from_iter(plan.ends.iter().map(|end| end.get())),
+        "offsets": Vec::from_iter(offsets),
     })
 }
 
@@ -133,10 +135,6 @@ fn with_plan(
 ) -> Result<Value> {
     let query = RecordQuery::parse(request)?;
     let target = Some(request.text("target").trim()).filter(|target| !target.is_empty());
-    let ends = request
-        .all("end")
-        .map(|end| end.parse().ok().and_then(Offset::new))
-        .collect::<Option<Vec<_>>>();
     let params = RedriveParams {
         topic: query.topic.clone(),
         to: target.map(TopicName::new).transpose().map_err(PageError::invalid)?,
@@ -144,10 +142,7 @@ fn with_plan(
             .number::<u16>("partition")?
             .map(|partition| BTreeSet::from([i32::from(partition)])),
         range: query.range(),
-        ends: Some(
-            ends.ok_or_else(|| PageError::invalid("the plan is malformed: preview it again"))?,
-        )
-        .filter(|ends| !ends.is_empty()),
+        offsets: previewed_offsets(request)?,
         again: request.has("again"),
         overwrite: request.has("overwrite"),
         progress_topic: None,
@@ -223,6 +218,20 @@ impl Verdicts {
         let is_seen = self.last_seen.get(&view.partition).is_some_and(|last| view.offset <= *last);
         is_seen.then(|| self.matches.contains(&(view.partition, view.offset)))
     }
+}
+
+/// Returns the offsets that a preview has covered, or `None` if the request is the preview.
+fn previewed_offsets(request: &PageRequest) -> Result<Option<Vec<Range<Offset>>>> {
+    let [starts, ends] = ["start", "end"].map(|name| {
+        let offsets = request.all(name).map(|text| text.parse().ok().and_then(Offset::new));
+        offsets.collect::<Option<Vec<_>>>()
+    });
+    let Some((starts, ends)) = starts.zip(ends).filter(|(starts, ends)| starts.len() == ends.len())
+    else {
+        return Err(PageError::invalid("the plan is malformed: preview it again"));
+    };
+    let offsets: Vec<_> = starts.into_iter().zip(ends).map(|(start, end)| start..end).collect();
+    Ok(Some(offsets).filter(|offsets| !offsets.is_empty()))
 }
 
 fn cancelled(error: ScanError) -> ToolError {

@@ -189,7 +189,7 @@ fn run(args: RedriveArgs, ctx: &Context) -> anyhow::Result<()> {
         to,
         partitions,
         range: filter.range,
-        ends: None,
+        offsets: None,
         again: args.again,
         overwrite: args.overwrite,
         progress_topic,

@@ -13,6 +13,7 @@ mod plan;
 mod send;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use crate::client::{ConsumerRecord, TopicInfo};
 use crate::records::binary_headers::number;
@@ -41,8 +42,9 @@ pub struct RedriveParams {
     pub partitions: Option<BTreeSet<i32>>,
     /// The offsets or times to read.
     pub range: OffsetRange,
-    /// The [`Redrive::ends`] of an earlier plan. Later records are then left out.
-    pub ends: Option<Vec<Offset>>,
+    /// The [`Redrive::offsets`] of an earlier plan. Later records are then left out, and do not
+    /// move a range that counts from the end.
+    pub offsets: Option<Vec<Range<Offset>>>,
     /// Whether to include the records that earlier runs have sent.
     pub again: bool,
     /// Whether to send the records that may replace newer state in a compacted target.
@@ -90,8 +92,8 @@ pub struct Redrive {
     pub also_read: Vec<TopicName>,
     /// Names the dead letters from the given start offset on that were deleted, if there are any.
     pub gap: Option<ToolError>,
-    /// The offset before which the plan ends, by partition index.
-    pub ends: Vec<Offset>,
+    /// The offsets that the plan covers, by partition index.
+    pub offsets: Vec<Range<Offset>>,
     params: RedriveParams,
     source: TopicInfo,
     targets: Vec<Destination>,

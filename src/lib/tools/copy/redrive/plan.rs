@@ -83,7 +83,7 @@ impl Redrive {
             outdated: 0,
             also_read: Vec::new(),
             gap,
-            ends: by_index.iter().map(|range| range.end).collect(),
+            offsets: by_index.clone(),
             selected: vec![OffsetSet::default(); source.partitions.len()],
             newer_state: NewerState::default(),
             restored: RestoredTopics::fetch(endpoint, reporter)?,
@@ -479,9 +479,12 @@ fn ranges(
     stable.warn_open_transactions(written.end_offsets(), "read", reporter);
     let mut ranges =
         endpoint.wait(time_range::resolve(endpoint.client, params.range, &stable, reporter))?;
-    if let Some(ends) = &params.ends {
+    if let Some(offsets) = &params.offsets {
         for (tp, range) in &mut ranges {
-            range.end = range.end.min(ends.get(index_of(tp)).copied().unwrap_or_default());
+            let earlier = offsets.get(index_of(tp)).cloned().unwrap_or_default();
+            let log_start = stable.of(tp).map_or(range.start, |(start, _)| start);
+            range.end = range.end.min(earlier.end);
+            range.start = earlier.start.max(log_start).min(range.end);
         }
     }
     let [first, last] = [params.range.from, params.range.to].map(named_offset);
