@@ -39,6 +39,7 @@ export async function redriveChecks({ origin, prefix }) {
     await page.selectOption("#search-in", "jq");
     await field("Expression").fill(".value.n < 2");
     assert.equal(await page.locator("#plan").count(), 0);
+    assert.match(await page.textContent("#command"), /^# preview/);
     await submit("Preview");
     assert.match(await runShownCommand(`${await page.textContent("#command")} --dry-run`), /\t2\tTimeout/);
     assert.equal(sent(), "");

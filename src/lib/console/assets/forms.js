@@ -88,7 +88,10 @@ function edited(form) {
   form.querySelector("[role=status]")?.replaceChildren();
   if ("preview" in form.dataset) debounce = setTimeout(showCommand, DEBOUNCE_MS, form);
   if ("filter" in form.dataset) debounce = setTimeout(applyFilter, DEBOUNCE_MS, form);
-  if (form.dataset.outdates) document.querySelector(form.dataset.outdates)?.remove();
+  if (form.dataset.outdates) {
+    document.querySelector(form.dataset.outdates)?.remove();
+    setText("#command", "# preview to see the command");
+  }
 }
 
 /**
