@@ -2068,7 +2068,7 @@ complete -c klog -n "__fish_klog_using_subcommand rest" -l proxy -d 'Connect thr
 complete -c klog -n "__fish_klog_using_subcommand rest" -l address-map -d 'Reach a broker at another address (repeatable)' -r
 complete -c klog -n "__fish_klog_using_subcommand rest" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand rest" -l read-only -d 'Reject all writes and commits'
-complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-anonymous -d 'Listen beyond loopback although the cluster has no logins'
+complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-anonymous -d 'Listen beyond loopback without logins'
 complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-http -d 'Take passwords without TLS beyond loopback'
 complete -c klog -n "__fish_klog_using_subcommand rest" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand rest" -l no-headers -d 'Omit the header line of tables'
