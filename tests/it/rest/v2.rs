@@ -145,5 +145,8 @@ fn a_number_may_be_in_quotes() {
     post(r#"{"value_schema":"\"int\"","value_schema_id":null,"records":[{"value":1}]}"#).ok();
     post(r#"{"value_schema_id":"1","records":[{"value":2,"partition":"0"}]}"#).ok();
     post(r#"{"value_schema_id":"one","records":[{"value":3}]}"#).assert_error(422, "whole number");
-    assert_eq!(ok_words(&node, &format!("consume t -e --registry {registry}"), ""), "1\n2\n");
+    assert_eq!(
+        ok_words(&node, &format!("consume t -e -s auto --registry {registry}"), ""),
+        "1\n2\n"
+    );
 }
