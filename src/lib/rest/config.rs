@@ -31,6 +31,8 @@ pub struct RestConfig {
     pub allows_anonymous: bool,
     /// Whether to take passwords beyond loopback without TLS.
     pub allows_http: bool,
+    /// Whether to write records that are older than the retention of their topic.
+    pub allows_expired: bool,
     /// The klog binary, which runs jq workers.
     pub program: PathBuf,
     /// The multi-threaded runtime that serves the proxy. Writers block on it.

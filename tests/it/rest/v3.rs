@@ -48,8 +48,8 @@ fn topics_are_created_listed_and_deleted() {
 #[test]
 fn each_record_of_a_body_gets_a_report_in_order() {
     let (node, registry) = node_with_registry();
-    let rest =
-        Rest::start(&Sandbox::new(), &format!("-b {} --registry {registry}", node.address()));
+    let flags = format!("-b {} --registry {registry} --allow-expired", node.address());
+    let rest = Rest::start(&Sandbox::new(), &flags);
     let schema =
         r#"{"type":"record","name":"R","namespace":"n","fields":[{"name":"id","type":"int"}]}"#;
     let records = [
@@ -86,6 +86,26 @@ fn each_record_of_a_body_gets_a_report_in_order() {
     assert_eq!(first, "key|} \"{|h=v|1612552482000");
     let others = ok_words(&node, &format!("consume t -o 1 -e -s auto --registry {registry}"), "");
     assert_eq!(others, "{\"id\":1}\n{\"id\":2}\n{\"id\":3}\n");
+}
+
+#[test]
+fn a_record_that_retention_would_delete_is_refused() {
+    let node = Node::start();
+    ok_words(&node, "topic create week", "");
+    ok_words(&node, "topic create always -c retention.ms=-1", "");
+    let rest = Rest::start(&Sandbox::new(), &format!("-b {}", node.address()));
+    let post = |topic: &str, timestamp: Value| {
+        let record = json!({ "value": { "type": "STRING", "data": "v" }, "timestamp": timestamp });
+        let path = format!("{}/{topic}/records", topics_path(&rest));
+        rest.post(&path, JSON, record.to_string()).json()
+    };
+    let old = json!("2021-02-05T19:14:42Z");
+
+    let refused = post("week", old.clone());
+    assert_eq!(refused["error_code"], 400, "{refused}");
+    assert!(refused["message"].as_str().unwrap().contains("--allow-expired"), "{refused}");
+    assert_eq!(post("week", Value::Null)["offset"], 0);
+    assert_eq!(post("always", old)["offset"], 0);
 }
 
 #[test]

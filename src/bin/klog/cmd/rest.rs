@@ -60,6 +60,11 @@ struct RestArgs {
     /// Use it behind a load balancer that serves HTTPS.
     #[arg(long)]
     allow_http: bool,
+    /// Accept records older than the retention
+    ///
+    /// The brokers may delete such a record within minutes.
+    #[arg(long)]
+    allow_expired: bool,
     /// Serve HTTPS with this certificate
     ///
     /// A PEM chain, or a PKCS #12 or JKS keystore. KLOG_TLS_KEY_PASSWORD holds the password of a
@@ -126,6 +131,7 @@ fn run(args: RestArgs, ctx: &Context) -> anyhow::Result<()> {
         allowed_hosts: args.allow_host,
         allows_anonymous: args.allow_anonymous,
         allows_http: args.allow_http,
+        allows_expired: args.allow_expired,
         program: super::cluster::current_exe()?,
         runtime,
         reporter: Box::new(out),

@@ -145,8 +145,8 @@ fn lines(body: &Bytes, is_raw: bool) -> Result<Vec<Bytes>> {
         }
         if !is_raw && let Err(error) = serde_json::from_slice::<&RawValue>(line) {
             return Err(Code::BAD_REQUEST.with(format!(
-                "line {number} is not one JSON value (see column {}); with curl, use --data-binary, \
-                 because -d joins the lines; to store lines of any text, add ?value_schema={RAW}",
+                "line {number} is not one JSON value (see column {}); curl's -d joins the lines, \
+                 unlike its option data-binary; to store lines of any text, add ?value_schema={RAW}",
                 error.column()
             )));
         }

@@ -75,8 +75,8 @@ impl TopicThread {
         let config = &writers.proxy.config;
         let connection = config.runtime.block_on(writers.connection())?;
         let endpoint = Endpoint { client: &connection.client, runtime: config.runtime };
-        // Programs for Confluent's proxy may set any timestamp.
-        let rules = TargetRules { on_expired: OnExpired::Warn, ..TargetRules::default() };
+        let on_expired = if config.allows_expired { OnExpired::Allow } else { OnExpired::Stop };
+        let rules = TargetRules { on_expired, ..TargetRules::default() };
         let mut targets = Targets::new(endpoint, rules, None, &*config.reporter);
         let index = match targets.open(&connection.producer, &self.name) {
             Ok(index) => index,
@@ -184,5 +184,10 @@ fn admit(
             _ => error.into(),
         })?;
     }
-    Ok(target.admit(record, Origin::default())?)
+    target.admit(record, Origin::default()).map_err(|error| match error.kind {
+        ToolErrorKind::RecordExpired => Code::BAD_REQUEST.with(format!(
+            "{error}; raise the topic's retention.ms, or start the proxy with --allow-expired"
+        )),
+        _ => error.into(),
+    })
 }

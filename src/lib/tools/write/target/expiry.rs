@@ -112,8 +112,7 @@ fn check_age(
             return Err(expired.hint(hint));
         }
     } else if rules.on_expired == OnExpired::Warn {
-        let fix = "set retention.ms=-1, or pass --keep-expired to 'klog produce'";
-        topic.reporter.warn(&format!("{expired}; to keep such records, {fix}"));
+        topic.reporter.warn(&format!("{expired}; to keep such records, pass --keep-expired"));
     } else if rules.on_expired == OnExpired::Keep || topic.is_new {
         disable_retention(topic, &expired)?;
     } else {
