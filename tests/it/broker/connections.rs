@@ -336,7 +336,7 @@ fn reason_for_closing_connections_is_logged_once() {
         (&plain, &request(1, 3)[..], "Fetch version 3 is too old (the minimum is 4"),
         (&plain, &request(0, 2), "Produce version 2 is too old (the minimum is 3"),
         (&plain, &request(3, 99), "the Metadata version is above the maximum of 13"),
-        (&plain, &request(88, 0), "an API that klog does not support"),
+        (&plain, &request(38, 0), "an API that klog does not support"),
         (&plain, &request(3, 1), "malformed Metadata request"),
         (&plain, &hello, "it uses TLS"),
         (&plain, b"GET / HTTP/1.1", "socket.request.max.bytes"),

@@ -67,10 +67,10 @@ fn check_total(node: &Node, lag: Option<i64>, uncounted: u64, warning: &str) {
     assert_eq!(row.split('\t').nth(5), Some(&*shown("-")));
     let page = Console::start(node).get("/groups");
     let last_cell = page.rsplit_once("<td class=\"num\">").unwrap().1;
-    assert!(
-        last_cell.starts_with(&format!("{}</td>", shown("–"))) && page.contains(warning),
-        "{page}"
-    );
+    let content = last_cell.split_once("</td>").unwrap().0;
+    let (mark, total) = content.split_once("</a>").unwrap_or(("", content));
+    assert_eq!(total.trim(), shown("–"), "{page}");
+    assert!(mark.contains(warning) && mark.is_empty() == warning.is_empty(), "{page}");
 }
 
 fn metrics(node: &Node) -> String {
