@@ -287,10 +287,7 @@ pub(crate) enum CloseReason {
     #[error("the {} version is above the maximum of {max}; the client must use a version \
          advertised by ApiVersions", api.name())]
     TooNew { api: ApiKey, max: i16 },
-    #[error(
-        "it used an API that klog does not support or advertise, such as streams groups or \
-         delegation tokens"
-    )]
+    #[error("it used an API that klog does not support or advertise, such as delegation tokens")]
     UnsupportedApi,
     #[error("malformed {} request", .0.name())]
     Malformed(ApiKey),
