@@ -6942,7 +6942,7 @@ _klog() {
             return 0
             ;;
         klog__subcmd__rest)
-            opts="-b -X -F -q -v -h --listen --read-only --allow-origin --allow-host --allow-anonymous --allow-http --tls-cert --tls-key --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
+            opts="-b -X -F -q -v -h --listen --read-only --allow-origin --allow-host --allow-anonymous --allow-http --allow-expired --tls-cert --tls-key --registry --brokers --property --properties --profile --proxy --address-map --password-command --json --no-headers --quiet --verbose --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
