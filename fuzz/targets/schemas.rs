@@ -37,7 +37,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let Some((choice, payload)) = bytes.split_first() else { return };
     let schema = &SCHEMAS[usize::from(*choice) % SCHEMAS.len()];
     let mut json = Vec::new();
-    let options = DecodeOptions { fields: &Fields::All, marks_invalid_utf8: true };
+    let options = DecodeOptions { marks_invalid_utf8: true, ..DecodeOptions::default() };
     let whole = schema.decode_with(options, payload, &mut json);
     let options = DecodeOptions { fields: &Fields::NONE, ..options };
     let skipped = schema.decode_with(options, payload, &mut Vec::new());
