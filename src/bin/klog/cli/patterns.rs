@@ -1,4 +1,4 @@
-//! Warns about a name pattern that is written for kcat, where it selects a prefix.
+//! Warns about a name pattern such as `^shop-`, which matches a prefix in kcat but not in klog.
 
 use clap::{Arg, ArgMatches};
 
@@ -30,8 +30,7 @@ pub fn warn_about_prefixes(subcommand: &Subcommand, matches: &ArgMatches, out: O
     }
 }
 
-/// Returns the pattern for a prefix, if `text` fixes the start of a name and says nothing about its
-/// end.
+/// Returns the equivalent whole-name pattern if `text` is anchored only at its start.
 fn as_prefix(text: &str) -> Option<String> {
     if !text.starts_with('^') || text.contains(['$', '*', '+', '{']) {
         return None;
