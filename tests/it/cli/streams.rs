@@ -177,6 +177,33 @@ fn rewind_keeps_the_offsets_in_repartition_topics() {
 }
 
 #[test]
+fn rewind_keeps_the_repartition_offsets_of_a_classic_application() {
+    let node = Node::start();
+    let internal = [
+        "app-r-repartition",
+        "app-j-subscription-response-topic",
+        "app-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic",
+    ];
+    let sources = ["app-input", "other-r-repartition"];
+    for topic in internal.iter().chain(&sources) {
+        ok_words(&node, &format!("produce {topic} --create=1"), "a\n");
+        ok_words(&node, &format!("group reset app -y --to latest -t {topic}"), "");
+    }
+    ok_words(&node, "group reset app -y --to earliest", "");
+    let offsets = ok_words(&node, "group export app", "");
+    for (topics, offset) in [(&internal[..], 1), (&sources[..], 0)] {
+        for topic in topics {
+            assert!(offsets.contains(&format!("{topic},0,{offset}\n")), "{topic}: {offsets}");
+        }
+    }
+
+    // A group without a source topic is no Kafka Streams application.
+    ok_words(&node, "group reset other -y --to latest -t other-r-repartition", "");
+    ok_words(&node, "group reset other -y --to earliest", "");
+    assert_eq!(ok_words(&node, "group export other", ""), "other-r-repartition,0,0\n");
+}
+
+#[test]
 fn copies_of_a_cluster_keep_the_offsets_and_the_configs() {
     let source = start();
     join(&source, &["a"], (4, 0));

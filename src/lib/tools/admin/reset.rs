@@ -363,7 +363,7 @@ async fn scope(
     Ok(Some(try_concurrently(requests).await?.concat()))
 }
 
-/// Leaves the repartition topics of a streams group where they are. The application writes their
+/// Leaves the repartition topics of a Kafka Streams application where they are. It writes their
 /// records again when it rereads its sources, so rewinding both would process each record twice.
 fn exclude_repartition_topics(
     info: &GroupInfo,
@@ -373,11 +373,18 @@ fn exclude_repartition_topics(
 ) {
     let never_rewinds =
         matches!(target, ResetTarget::Offset(OffsetExpr::End) | ResetTarget::Current);
-    if info.kind != GroupKind::Streams || never_rewinds {
+    let is_repartition = |tp: &TopicPartition| repartition::is_named_after(&info.group, &tp.topic);
+    let may_be_streams = match info.kind {
+        GroupKind::Streams => true,
+        // Only the names show the application, as in kafka-streams-application-reset: an import or
+        // a reset drops the metadata of its commits. Without a source, nothing is written again.
+        GroupKind::Classic => !scope.iter().all(is_repartition),
+        GroupKind::Consumer | GroupKind::Share | GroupKind::Other(_) => false,
+    };
+    if !may_be_streams || never_rewinds {
         return;
     }
 
-    let is_repartition = |tp: &TopicPartition| repartition::is_named_after(&info.group, &tp.topic);
     let excluded: BTreeSet<String> =
         scope.iter().filter(|tp| is_repartition(tp)).map(|tp| tp.topic.to_string()).collect();
     scope.retain(|tp| !is_repartition(tp));

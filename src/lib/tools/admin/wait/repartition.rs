@@ -1,16 +1,23 @@
 //! Recognizes the topics through which a Kafka Streams application passes records to itself.
 
+use std::sync::LazyLock;
+
+use regex::Regex;
+
 use crate::client::{Client, ClientError, Topics};
 use crate::types::TopicName;
 
-/// The ends of the names that Kafka Streams generates. The last two belong to foreign-key joins.
-const SUFFIXES: &[&str] =
-    &["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+/// The ends of the names that Kafka Streams generates. The subscriptions belong to foreign-key
+/// joins. Those of a join without a name are in upper case, and have a number.
+static SUFFIX: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"-(repartition|(?i:subscription-(registration|response))(-[0-9]+)?-topic)$";
+    Regex::new(pattern).expect("the pattern is valid")
+});
 
 /// Returns whether `topic` is named like a repartition topic of the application id `group`.
 pub(in crate::tools::admin) fn is_named_after(group: &str, topic: &TopicName) -> bool {
     let rest = topic.as_str().strip_prefix(group).unwrap_or_default();
-    rest.starts_with('-') && SUFFIXES.iter().any(|suffix| rest.ends_with(suffix))
+    rest.starts_with('-') && SUFFIX.is_match(rest)
 }
 
 /// Finds the repartition topics of an application whose subscriptions cannot be described.
