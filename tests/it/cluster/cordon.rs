@@ -104,6 +104,21 @@ fn new_replicas_avoid_a_broker_with_a_dynamic_cordon() {
 }
 
 #[test]
+fn a_lower_replication_factor_drops_the_cordoned_broker_first() {
+    let sandbox = start("");
+    for (topic, replicas) in [("follows", "1:3:2"), ("leads", "3:1:2")] {
+        sandbox.run(&format!("topic create {topic} --assign {replicas}")).assert_success();
+    }
+    sandbox.run("config set cordoned.log.dirs=* --broker 3").assert_success();
+    for topic in ["follows", "leads"] {
+        sandbox.run(&format!("topic replicas {topic} -r 2 -y")).assert_success();
+        until("broker 3 has no replica", TEST_TIMEOUT, || {
+            (brokers_of(&sandbox, topic) == [1, 2]).then_some(())
+        });
+    }
+}
+
+#[test]
 fn a_static_cordon_applies_until_a_dynamic_config_overrides_it() {
     let sandbox = start("cordoned.log.dirs: '*'");
     assert!(log_dir(&sandbox, 3).is_cordoned);

@@ -106,6 +106,7 @@ impl<'a> Planner<'a> {
                 replicas: &partition.replicas,
                 in_sync: &partition.in_sync,
                 leader: partition.leader,
+                cordoned: self.cordoned,
             };
             if usable.len() < count {
                 return Err(too_few_brokers(topic, count, &allowed, &usable));
@@ -188,6 +189,7 @@ struct CurrentReplicas<'a> {
     replicas: &'a [BrokerId],
     in_sync: &'a [BrokerId],
     leader: Option<BrokerId>,
+    cordoned: &'a BTreeSet<BrokerId>,
 }
 
 /// Chooses `count` replicas from `allowed`, or returns `None` if there are too few brokers.
@@ -207,7 +209,8 @@ fn choose(
 }
 
 /// Returns the index of the replica to drop: the last one outside the ISR, else the last follower
-/// that shares a rack, else the last follower.
+/// that shares a rack, else the last follower. In each step a cordoned broker goes first, even as
+/// the leader: it is about to be emptied, and Kafka rejects a reassignment that keeps it.
 fn replica_to_remove(
     placement: &Placement<'_>,
     chosen: &[BrokerId],
@@ -215,12 +218,15 @@ fn replica_to_remove(
 ) -> usize {
     let lags = |id: &BrokerId| !current.in_sync.contains(id);
     let follows = |id: &BrokerId| current.leader != Some(*id);
-    let doubles = |id: &BrokerId| follows(id) && placement.shares_rack(*id, chosen.iter());
-    chosen
-        .iter()
-        .rposition(lags)
-        .or_else(|| chosen.iter().rposition(doubles))
-        .or_else(|| chosen.iter().rposition(follows))
+    let doubles = |id: &BrokerId| placement.shares_rack(*id, chosen.iter());
+    let is_cordoned = |id: &BrokerId| current.cordoned.contains(id);
+    let last = |matches: &dyn Fn(&BrokerId) -> bool| chosen.iter().rposition(matches);
+    last(&|id| lags(id) && is_cordoned(id))
+        .or_else(|| last(&lags))
+        .or_else(|| last(&|id| doubles(id) && is_cordoned(id)))
+        .or_else(|| last(&|id| doubles(id) && follows(id)))
+        .or_else(|| last(&is_cordoned))
+        .or_else(|| last(&follows))
         .unwrap_or(chosen.len() - 1)
 }
 
@@ -254,6 +260,7 @@ mod tests {
             replicas: &replicas,
             in_sync: &in_sync,
             leader: replicas.first().copied(),
+            cordoned: &BTreeSet::new(),
         };
         let chosen = choose(&mut placement, current, count, &ids(allowed).into_iter().collect());
         assert_eq!(chosen, expected.map(ids), "{replicas:?} to {count} of {allowed:?}");
@@ -292,9 +299,14 @@ mod tests {
             brokers.iter().map(|id| Host { id: *id, rack: None, is_active: true }),
             leaders.chunks(1),
         );
+        let cordoned = &BTreeSet::new();
         let second = |replicas| {
-            let current =
-                CurrentReplicas { replicas, in_sync: replicas, leader: replicas.first().copied() };
+            let current = CurrentReplicas {
+                replicas,
+                in_sync: replicas,
+                leader: replicas.first().copied(),
+                cordoned,
+            };
             choose(&mut placement, current, 2, &brokers.iter().copied().collect()).unwrap()[1].get()
         };
         leaders.chunks(1).map(second).collect()
