@@ -204,7 +204,8 @@ def errors(klog, kdc, kdc_port):
     yield "a clock that the broker rejects", "exit 1\n.*check that the clocks", run(*late, *topics, "cache")
     yield "a clock that the library corrects", "exit 0\n", run(*late, *topics, "first")
     for name, setting, pattern in [
-        ("a missing keytab", "keytab=absent", "cannot read absent.*klist -k"),
+        ("a missing keytab", "keytab=absent", "cannot read absent.*check the path"),
+        ("a principal as the service name", f"service.name=kafka/localhost@{REALM}", "has a host or a realm.*the first part"),
         ("a stale keytab", "keytab=stale.keytab", "Preauthentication failed.*get a new keytab"),
         ("a keytab of another principal", "principal=alice", "app.keytab has no key for alice.*klist -k"),
         ("a file that is no keytab", "keytab=cache", "has no key for any principal"),

@@ -97,6 +97,10 @@ pub enum KerberosFailure {
     Expired,
     /// The keytab has no key that the KDC accepts for the principal.
     Keytab,
+    /// The keytab is absent, or cannot be opened.
+    UnreadableKeytab,
+    /// `sasl.kerberos.service.name` has a host or a realm.
+    ServiceName,
     /// The KDC does not know the broker's service principal.
     UnknownService,
     /// The clocks of this machine and of the KDC differ too much.

@@ -1,6 +1,7 @@
 //! Clusters behind tunnels, and credentials from commands, from AWS and from OAuth providers.
 
 mod commands;
+mod kerberos;
 mod msk;
 mod registry;
 mod secrets;

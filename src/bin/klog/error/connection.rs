@@ -156,6 +156,14 @@ fn kerberos_hint(cause: KerberosFailure) -> &'static str {
             "compare sasl.kerberos.principal with 'klist -k KEYTAB'; after a change of the \
              principal's password, get a new keytab"
         }
+        KerberosFailure::UnreadableKeytab => {
+            "check the path in sasl.kerberos.keytab, or in keyTab of the JAAS config, and that \
+             this user may read the file"
+        }
+        KerberosFailure::ServiceName => {
+            "set sasl.kerberos.service.name to the first part of the brokers' principal: kafka for \
+             kafka/HOST@REALM"
+        }
         KerberosFailure::UnknownService => {
             "the broker's principal must be SERVICE/HOST: check sasl.kerberos.service.name, use \
              the broker's full host name in -b, and check rdns and [domain_realm] in krb5.conf"

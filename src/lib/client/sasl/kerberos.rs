@@ -74,6 +74,7 @@ impl KerberosLogin {
         let login_address = address.to_owned();
         let login_config = config.clone();
         let start = move |generation: &mut u64| {
+            login_config.check_service()?;
             let credential = login_config.acquire(generation)?;
             let host = split_host_port(&login_address).map_or(&*login_address, |(host, _)| host);
             let context = SecurityContext::new(login_config.service(), host)?;
@@ -121,6 +122,15 @@ impl KerberosConfig {
         if self.service.is_empty() { DEFAULT_SERVICE } else { &self.service }
     }
 
+    /// The library adds the host and the realm, so no principal can match a name that has them.
+    fn check_service(&self) -> Result<(), LoginError> {
+        if !self.service.contains(['/', '@']) {
+            return Ok(());
+        }
+        let reason = format!("the service name '{}' has a host or a realm", self.service);
+        Err(LoginError::permanent(KerberosFailure::ServiceName, reason))
+    }
+
     fn principal(&self) -> Option<&str> {
         Some(self.principal.as_str()).filter(|name| !name.is_empty())
     }
@@ -159,9 +169,11 @@ impl KerberosConfig {
     /// Keeps the tickets in the memory of this process, in one cache for each identity.
     fn acquire_from_keytab(&self, generation: u64) -> Result<Credential, LoginError> {
         let path = KerberosConfig::file_path(&self.keytab);
-        let unusable = |reason| LoginError::permanent(KerberosFailure::Keytab, reason);
         // The library takes an unreadable keytab for an absent one, and blames the ticket cache.
-        File::open(path).map_err(|error| unusable(format!("cannot read {path}: {error}")))?;
+        if let Err(error) = File::open(path) {
+            let reason = format!("cannot read {path}: {error}");
+            return Err(LoginError::permanent(KerberosFailure::UnreadableKeytab, reason));
+        }
 
         let cache = c_string(format!("MEMORY:klog {generation} {:?} {path}", self.principal))?;
         let keytab = c_string(format!("FILE:{path}"))?;
@@ -170,7 +182,8 @@ impl KerberosConfig {
             Ok(credential) => unexpired(credential),
             Err(error) if error.cause == LoginCause::Permanent(KerberosFailure::NoTicket) => {
                 let owner = self.principal().unwrap_or("any principal");
-                Err(unusable(format!("the keytab {path} has no key for {owner}")))
+                let reason = format!("the keytab {path} has no key for {owner}");
+                Err(LoginError::permanent(KerberosFailure::Keytab, reason))
             }
             Err(error) => Err(error),
         }
