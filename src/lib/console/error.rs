@@ -170,6 +170,7 @@ impl From<ScanError> for PageError {
             PipelineErrorKind::Registry(_)
             | PipelineErrorKind::NoRegistry
             | PipelineErrorKind::UnknownSchema
+            | PipelineErrorKind::OtherRegistry
             | PipelineErrorKind::InvalidSchema
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::Interrupted

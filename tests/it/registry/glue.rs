@@ -239,6 +239,63 @@ fn records_without_their_registry_name_glue() {
 }
 
 #[test]
+fn errors_say_that_the_registry_is_of_the_other_kind() {
+    let scene = Scene::with_broker();
+    scene.store("glue", &[PLAIN]);
+    scene.store("confluent", &["000000000102"]);
+    let confluent = format!("--registry {}", scene.glue.url);
+    for (topic, registry, needed) in
+        [("glue", &*confluent, "glue://REGION/REGISTRY"), ("confluent", GLUE, "Confluent registry")]
+    {
+        for words in [
+            format!("consume {topic} -o beginning -e -s auto"),
+            format!("topic copy {topic} {topic}-set --map .value.id=0"),
+            format!("topic copy {topic} {topic}-del --map del(.value.id)"),
+            format!("produce {topic}"),
+        ] {
+            let output = scene.run_with_input(&format!("{words} {registry}"), "{\"id\":1}");
+            output.assert_failure(1, &[needed, "switch"]);
+        }
+        assert!(scene.stored(&format!("{topic}-del")).is_empty());
+    }
+}
+
+#[test]
+fn copy_fails_unless_the_named_target_registry_has_the_schema() {
+    let missing = error(BAD, "EntityNotFoundException", "");
+    let found = version(1, "AVAILABLE");
+    let scene = Scene { node: Some(Node::start()), ..Scene::new(vec![missing, found]) };
+    scene.store("t", &[PLAIN, ZLIB]);
+    scene.store("confluent", &["000000000102"]);
+    scene.store("plain", &["7b7d"]);
+    let to = format!("--to {} --to-registry", scene.node.as_ref().unwrap().address());
+    let other = "glue://us-east-2/other";
+    for (topics, target) in [
+        (format!("t a {GLUE}"), other),
+        (format!("t b {GLUE}"), scene.glue.url.as_str()),
+        ("confluent c".to_owned(), other),
+    ] {
+        let output = scene.run(&format!("topic copy {topics} {to} {target}"));
+        output.assert_failure(1, &[&format!("is not in {target}"), "--keep-schema-ids"]);
+    }
+    for topic in ["a", "b", "c"] {
+        assert!(scene.stored(topic).is_empty(), "{topic}");
+    }
+
+    // Now the target has the version too.
+    scene.ok(&format!("topic copy t shared {GLUE} {to} {other}"));
+    assert_eq!(scene.stored("shared"), [PLAIN, ZLIB]);
+    scene.ok(&format!("topic copy confluent kept {to} {other} --keep-schema-ids"));
+    scene.ok(&format!("topic copy plain as-is {GLUE} {to} {other}"));
+
+    // A 64-bit key can start like one of Confluent's ids.
+    let produce = r"produce keyed --create=1 -f %k{hex}=%v\n";
+    scene.run_with_input(produce, "0000018f2b6c7d90={\"id\":1}\n").assert_success();
+    scene.ok(&format!("topic copy keyed encoded {to} {other} --value-schema s"));
+    assert_eq!(scene.stored("encoded"), [PLAIN]);
+}
+
+#[test]
 fn compressed_records_are_not_searched_as_stored() {
     let scene = Scene::with_broker();
     scene.store("t", &[ZLIB]);

@@ -28,6 +28,12 @@ impl From<PipelineError> for Failure {
                  raw"
                 .to_owned(),
             ),
+            PipelineErrorKind::OtherRegistry => (
+                Code::SchemaMismatch,
+                "switch to that registry with --registry, or leave such records out with \
+                 --on-error skip"
+                    .to_owned(),
+            ),
             PipelineErrorKind::InvalidSchema => (Code::InvalidSchema, ON_ERROR.to_owned()),
             PipelineErrorKind::Undecodable => (Code::SchemaMismatch, ON_ERROR.to_owned()),
             PipelineErrorKind::Unreadable(member) => (

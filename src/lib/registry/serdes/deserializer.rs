@@ -153,6 +153,20 @@ impl Deserializer {
         matches!(self.decoding, Decoding::Auto)
     }
 
+    /// Returns the reason if `bytes` need the other kind of registry. It quotes no data.
+    pub fn registry_mismatch(&self, bytes: &[u8], header: Option<&[u8]>) -> Option<&'static str> {
+        let registry = self.registry.as_ref()?;
+        let uses_registry = matches!(self.decoding, Decoding::Auto | Decoding::Registered(_));
+        if !uses_registry || !has_schema_id(bytes, header) {
+            return None;
+        }
+        match (header.is_none() && has_glue_header(bytes), registry.is_glue()) {
+            (true, false) => Some(NEEDS_GLUE),
+            (false, true) => Some("its schema id needs a Confluent registry, not AWS Glue"),
+            (true, true) | (false, false) => None,
+        }
+    }
+
     /// Appends the decoded form of `bytes`, or returns `None` if they are to be shown unchanged.
     /// `header` is the value of the last [schema id header](RecordPart::header).
     ///

@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use super::prefix::Tagged;
-use super::{Decoding, Deserializer, RecordPart, SchemaId, SerdeError, ensure_registered};
+use super::{
+    Decoding, Deserializer, RecordPart, SchemaId, SerdeError, ensure_registered, has_glue_header,
+};
 use crate::registry::{RegistryClient, RegistryError, SchemaText, SubjectVersion, Version};
 
 /// Binary data can look like any number of ids. The cache is emptied at this size.
@@ -19,11 +21,13 @@ pub struct SchemaTranslator {
     part: RecordPart,
     from: String,
     to: String,
-    /// `None` if the source registry lacks the id.
+    /// `None` if the source registry lacks the id, or it is one of Glue.
     schemas: HashMap<SchemaId, Option<SourceSchema>>,
     /// The target's version number of each referenced version of the source.
     referenced: HashMap<(String, i32), i32>,
     deserializer: Deserializer,
+    /// Whether the target must have the schemas of Glue's UUIDs, which never change.
+    checks_glue: bool,
 }
 
 #[derive(Debug)]
@@ -46,6 +50,9 @@ pub enum TranslateError {
     /// The source's registry has this id.
     #[error("it has schema {0}, and the target's schema registry is not known")]
     NoTargetRegistry(SchemaId),
+    /// One of the registries is Glue, and the target's lacks this schema.
+    #[error("its schema ({0}) is not in {1}, and klog copies no schemas to or from AWS Glue")]
+    NotInTarget(SchemaId, String),
     /// A request failed, or the target's registry has rejected the schema.
     #[error(transparent)]
     Registry(#[from] RegistryError),
@@ -68,7 +75,13 @@ impl SchemaTranslator {
             to: to.to_owned(),
             schemas: HashMap::new(),
             referenced: HashMap::new(),
+            checks_glue: false,
         }
+    }
+
+    /// Makes a record with Glue's header an error, unless the target's registry can decode it.
+    pub fn checking_glue(self, checks_glue: bool) -> SchemaTranslator {
+        SchemaTranslator { checks_glue, ..self }
     }
 
     /// Returns the new value of the [schema id header](RecordPart::header) if there is one, and
@@ -79,8 +92,7 @@ impl SchemaTranslator {
         header: Option<&[u8]>,
     ) -> Result<Option<Vec<u8>>, TranslateError> {
         let Some(Tagged { id, .. }) = Tagged::read(bytes, header) else { return Ok(None) };
-        // A small big-endian number looks like id 0. Only a header holds a GUID. Glue's UUIDs stay.
-        if header.is_none() && !matches!(id, SchemaId::Id(1..)) {
+        if header.is_none() && !self.is_prefix(id, bytes) {
             return Ok(None);
         }
         if !self.schemas.contains_key(&id) {
@@ -115,8 +127,58 @@ impl SchemaTranslator {
         Ok((old != prefix).then(|| [prefix, rest].concat()))
     }
 
+    /// Returns whether the id that `bytes` start with needs a look-up.
+    fn is_prefix(&self, id: SchemaId, bytes: &[u8]) -> bool {
+        let has_only_glue = self.source.is_none() && self.glue_target().is_some();
+        let may_be_binary = self.part == RecordPart::Key && matches!(bytes.len(), 8 | 16);
+        match id {
+            // As in decoding with Glue, such a key is a 64-bit number or a UUID.
+            SchemaId::Id(_) if has_only_glue && may_be_binary => false,
+            // A small big-endian number looks like id 0.
+            SchemaId::Id(id) => id > 0,
+            // Only a header holds a GUID.
+            SchemaId::Guid(_) => false,
+            SchemaId::Glue(_) => self.checks_glue && has_glue_header(bytes),
+        }
+    }
+
+    fn glue_target(&self) -> Option<&RegistryClient> {
+        self.target.as_ref().filter(|target| target.is_glue())
+    }
+
+    /// Fails if the target's registry lacks a schema of Glue.
+    fn check_glue(&self, id: SchemaId) -> Result<(), TranslateError> {
+        let target = self.target.as_ref().ok_or(TranslateError::NoTargetRegistry(id))?;
+        if id.fetch(target, &self.to)?.is_some() {
+            return Ok(());
+        }
+        // Binary data can start like Glue's header.
+        if let Some(source) = self.source.as_ref().filter(|source| source.is_glue())
+            && id.fetch(source, &self.from)?.is_none()
+        {
+            return Ok(());
+        }
+        Err(TranslateError::NotInTarget(id, target.url().to_owned()))
+    }
+
+    fn reject_glue_target(&self, id: SchemaId) -> Result<(), TranslateError> {
+        match self.glue_target() {
+            Some(target) => Err(TranslateError::NotInTarget(id, target.url().to_owned())),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns `None` if the id stays as it is.
     fn look_up(&self, id: SchemaId) -> Result<Option<SourceSchema>, TranslateError> {
-        let source = self.source.as_ref().ok_or(TranslateError::NoSourceRegistry(id))?;
+        if let SchemaId::Glue(_) = id {
+            self.check_glue(id)?;
+            return Ok(None);
+        }
+        let Some(source) = &self.source else {
+            // Naming the source's registry would not help.
+            self.reject_glue_target(id)?;
+            return Err(TranslateError::NoSourceRegistry(id));
+        };
         let subject = self.part.subject(&self.from);
         let Some(text) = id.fetch(source, &subject)? else { return Ok(None) };
         let in_topic_subject = match source.lookup(&subject, &text, false) {
@@ -133,6 +195,7 @@ impl SchemaTranslator {
 
     /// Registers a schema that was looked up, and sets its prefix.
     fn register(&mut self, id: SchemaId) -> Result<(), TranslateError> {
+        self.reject_glue_target(id)?;
         let (Some(source), Some(target), Some(Some(schema))) =
             (&self.source, &self.target, self.schemas.get_mut(&id))
         else {

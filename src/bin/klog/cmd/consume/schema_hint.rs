@@ -37,7 +37,7 @@ impl SchemaHint {
         let has_id =
             matches!(value, [0, 0, a, b, c, _, ..] if (a | b | c) != 0 && value.len() != 8);
         let hint = if has_glue_header(value) {
-            "the schemas of the values are in AWS Glue; -s auto decodes them with the registry \
+            "the schemas of the values are in AWS Glue; -s auto decodes them if the registry is \
              glue://REGION/REGISTRY"
         } else if has_id || header_names.any(|name| name.as_ref() == header) {
             "the values have a schema id; -s auto decodes them"

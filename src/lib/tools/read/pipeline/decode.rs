@@ -345,6 +345,12 @@ impl Decoder {
         })
     }
 
+    /// Returns whether the key or the value was not decoded because it needs another kind of
+    /// registry.
+    pub fn needs_other_registry(&self, record: &RecordView<'_>) -> bool {
+        [&self.key, &self.value].into_iter().any(|part| part.registry_mismatch(record).is_some())
+    }
+
     pub fn internal(&self) -> Option<&DecodedRecord> {
         self.internal.as_ref()
     }
@@ -480,7 +486,13 @@ impl PartDecoder {
                     if decoded.schema.is_none_or(|(language, _)| language != SchemaType::Json));
         }
         let error = match &self.state {
-            State::Failed(error) => policy.error(&format!("the {part}"), record, error),
+            State::Failed(error) => match self.registry_mismatch(record) {
+                Some(reason) => PipelineError {
+                    kind: PipelineErrorKind::OtherRegistry,
+                    message: format!("cannot decode the {part}{}: {reason}", at(record)),
+                },
+                None => policy.error(&format!("the {part}"), record, error),
+            },
             State::Stored | State::Decoded(_)
                 if !policy.has_registry
                     && self.needs_schema(record, need)
@@ -504,6 +516,13 @@ impl PartDecoder {
             return Ok(());
         }
         policy.use_stored_or_fail(error, problems)
+    }
+
+    /// Returns the reason if the part was not decoded because it needs another kind of registry.
+    fn registry_mismatch(&self, record: &RecordView<'_>) -> Option<&'static str> {
+        let State::Failed(SerdeError::Data(_)) = self.state else { return None };
+        let header = schema_header(self.part, record);
+        self.deserializer.registry_mismatch(self.inner_bytes(record)?, header)
     }
 
     /// Returns whether the result would be wrong for the encoded bytes. A search finds text in

@@ -36,6 +36,8 @@ pub enum PipelineErrorKind {
     NoRegistry,
     /// A filter or an expression needs a part with a schema id, and no registry is known.
     UnknownSchema,
+    /// The record's schema is in AWS Glue and the registry is Confluent's, or the reverse.
+    OtherRegistry,
     /// The record names a schema that is invalid.
     InvalidSchema,
     /// A part does not match its deserializer.
@@ -81,6 +83,7 @@ impl PipelineErrorKind {
             | PipelineErrorKind::KeyHasSchema
             | PipelineErrorKind::UnknownField { .. } => false,
             PipelineErrorKind::UnknownSchema
+            | PipelineErrorKind::OtherRegistry
             | PipelineErrorKind::InvalidSchema
             | PipelineErrorKind::Undecodable
             | PipelineErrorKind::Unreadable(_)

@@ -89,6 +89,10 @@ impl Survey {
         if started.and_then(|()| decoder.require(record, needs, problems)).is_err() {
             return;
         }
+        // Its fields are unknown, not absent. The run reports the record.
+        if decoder.needs_other_registry(record) {
+            return;
+        }
         let mut headers = Vec::new();
         let (view, embed) = decoder.view(record, needs, Nesting::Always, &mut headers);
         let declares = |path: &[&str]| decoder.declares(record, path);

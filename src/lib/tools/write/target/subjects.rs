@@ -200,7 +200,7 @@ fn resolve(
         (Ok(_), None) => {
             let error =
                 unusable(&"cannot read the topic to see whether its records have schema ids");
-            return Err(error.hint(encode_or_raw(part)));
+            return Err(error.hint(encode_or_raw(part, "")));
         }
         (Err(error), Some(recent)) if recent.have_ids() => return Err(unusable(&error)),
         // A registry that is down must not stop the producers of topics that do not use it.
@@ -265,9 +265,16 @@ pub(super) fn check_plain(
             "the {part}s of topic '{}' have {ids}, so its consumers would fail on plain JSON",
             topic.name
         );
-        return Err(
-            ToolError::new(ToolErrorKind::SchemaConflict, message).hint(encode_or_raw(part))
-        );
+        let is_glue_named = rules.subjects.as_ref().map(|subjects| subjects.registry.is_glue());
+        let registry = match (recent.are_from_glue(), is_glue_named) {
+            (true, Some(true)) | (false, Some(false)) => "",
+            (true, Some(false)) => " and switch to the registry glue://REGION/REGISTRY",
+            (false, Some(true)) => " and switch from AWS Glue to the topic's Confluent registry",
+            (true, None) => " with the registry glue://REGION/REGISTRY",
+            (false, None) => " with the topic's registry",
+        };
+        let error = ToolError::new(ToolErrorKind::SchemaConflict, message);
+        return Err(error.hint(encode_or_raw(part, registry)));
     }
     Ok(())
 }
@@ -288,6 +295,7 @@ fn raw(part: RecordPart) -> String {
     format!("to write {part}s as they are, pass --{part}-schema raw")
 }
 
-fn encode_or_raw(part: RecordPart) -> String {
-    format!("to encode {part}s, pass --{part}-schema SUBJECT and name the registry; {}", raw(part))
+/// `registry` says what else to do if the right registry is not named.
+fn encode_or_raw(part: RecordPart, registry: &str) -> String {
+    format!("to encode {part}s, pass --{part}-schema SUBJECT{registry}; {}", raw(part))
 }

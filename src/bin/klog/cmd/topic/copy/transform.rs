@@ -55,6 +55,8 @@ struct Range {
 pub struct Registries {
     source: Option<RegistryClient>,
     target: Option<RegistryClient>,
+    /// Whether `--to-registry` must have the schemas of Glue's records.
+    checks_glue: bool,
     pub schema_ids: SchemaIds,
 }
 
@@ -66,11 +68,14 @@ impl Registries {
     ) -> anyhow::Result<Registries> {
         let keeps_ids = args.keep_schema_ids || args.no_records;
         let (Some(target_ctx), false) = (target_ctx, keeps_ids) else {
-            return Ok(Registries { source: None, target: None, schema_ids: SchemaIds::Ignore });
+            return Ok(Registries::none(SchemaIds::Ignore));
         };
         let source = registry::find(ctx, args.filter.pipeline.registry.as_deref())?;
         let target = registry::find(target_ctx, args.to_registry.as_deref())?;
+        let checks_glue =
+            args.to_registry.is_some() && source.iter().chain(&target).any(RegistryClient::is_glue);
         if let Some(glue) = source.as_ref().filter(|source| source.is_glue())
+            && !checks_glue
             && target.as_ref().map(RegistryClient::url) != Some(glue.url())
         {
             let url = glue.url();
@@ -78,10 +83,16 @@ impl Registries {
                 .info(format!("the schemas stay in {url}, which consumers of the copy need too"));
         }
         // Only Confluent's ids are translated.
-        if source.iter().chain(&target).all(RegistryClient::is_glue) {
-            return Ok(Registries { source: None, target: None, schema_ids: SchemaIds::Compare });
+        let keeps_all = source.iter().chain(&target).all(RegistryClient::is_glue);
+        let schema_ids = if keeps_all { SchemaIds::Compare } else { SchemaIds::Ignore };
+        if keeps_all && !checks_glue {
+            return Ok(Registries::none(schema_ids));
         }
-        Ok(Registries { source, target, schema_ids: SchemaIds::Ignore })
+        Ok(Registries { source, target, checks_glue, schema_ids })
+    }
+
+    fn none(schema_ids: SchemaIds) -> Registries {
+        Registries { source: None, target: None, checks_glue: false, schema_ids }
     }
 
     pub fn are_different(&self) -> bool {
@@ -109,7 +120,8 @@ impl<'a> RecordTransform<'a> {
             if let Some(registries) = registries.filter(|it| may_have_id && it.are_different()) {
                 let source = (registries.source.clone(), args.from.as_str());
                 let target = (registries.target.clone(), args.to.as_str());
-                translators.push((part, SchemaTranslator::new(part, source, target)));
+                let translator = SchemaTranslator::new(part, source, target);
+                translators.push((part, translator.checking_glue(registries.checks_glue)));
             }
         }
 
@@ -198,6 +210,14 @@ impl<'a> RecordTransform<'a> {
         let failure = match &error {
             TranslateError::NoSourceRegistry(_) => unknown("--registry"),
             TranslateError::NoTargetRegistry(_) => unknown("--to-registry"),
+            TranslateError::NotInTarget(..) => Failure::failed(
+                Code::UnknownSchema,
+                error.to_string(),
+            )
+            .hint(
+                "encode the records with a schema of the target, as in --value-schema SUBJECT, or \
+                 pass --keep-schema-ids and decode them with the source's registry",
+            ),
             TranslateError::Registry(cause) if self.has_dead_letters && cause.is_not_found() => {
                 return bad_record(format!("cannot copy its schema: {cause}"));
             }
