@@ -1,4 +1,4 @@
-//! The columns of a CSV export. `scripts/cli/output.txt` covers the cells.
+//! The columns of a CSV import or export. `scripts/cli/output.txt` covers the cells.
 
 use crate::support::Node;
 use crate::support::cli::{klog, ok_words, run_words};
@@ -39,4 +39,36 @@ fn objects_and_other_results_do_not_share_a_table() {
     }
     let table = ok_words(&node, "consume t -e --output csv --jq .value|objects", "");
     assert_eq!(table, "a,b\n1,2\n3,\n");
+}
+
+#[test]
+fn a_comment_that_may_be_the_header_of_only_words_is_refused() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1", "");
+    for (input, advice) in [
+        ("# first name, last name\nann, lee\nbob, ray\n", "remove its '#'"),
+        ("# first name, last name\nann,lee\nbob,ray\n", "remove its '#'"),
+        ("#note, x\nname,city\nann,rome\n", "--skip-lines 1"),
+    ] {
+        run_words(&node, "produce t --input csv", input).assert_failure(1, &[advice]);
+    }
+    assert_eq!(ok_words(&node, "consume t -e", ""), "");
+
+    let ann = r#"{"name":"ann","city":"rome"}"#;
+    let numbered = r##"{"#id":"a","name":"ann"}"##;
+    let cases = [
+        (" --allow-ambiguous", "# by Ann, in May\nname,city\nann,rome\n", ann),
+        (" --skip-lines 1", "#note, x\nname,city\nann,rome\n", ann),
+        (" --allow-ambiguous", "#id, name\na, ann\n", numbered),
+        ("", "# by Ann in May\nname,city\nann,rome\n", ann),
+        ("", "# by Ann, in May\nname,age\nann,30\n", r#"{"name":"ann","age":"30"}"#),
+        ("", "# all our tags\ntag\nred\n", r#"{"tag":"red"}"#),
+        ("", "#id,name\na,ann\n", numbered),
+        ("", "#id, name\n1, ann\n", r##"{"#id":"1","name":"ann"}"##),
+    ];
+    for (flags, input, _) in cases {
+        ok_words(&node, &format!("produce t --input csv{flags}"), input);
+    }
+    let expected = String::from_iter(cases.map(|(.., record)| format!("{record}\n")));
+    assert_eq!(ok_words(&node, "consume t -e", ""), expected);
 }

@@ -387,8 +387,13 @@ impl Sample {
                 lines_before(index)
             ));
         }
+        // In a table of only words, nothing tells prose such as `#note, x` from a header.
+        let may_be_prose = first.len() > 1
+            && is_spaced(first)
+            && !is_comment(first)
+            && !self.rows.iter().flatten().any(has_type);
         if let Some(index @ 1..) = self.rows.iter().position(|row| !row[0].starts_with(b"#"))
-            && self.names_typed_column(index)
+            && (may_be_prose || self.names_typed_column(index))
         {
             return Err(format!(
                 "the first row, '{shown}', looks like a comment above the header; if it is the \
@@ -415,15 +420,14 @@ impl Sample {
 
     /// Fails if the comment above the first row, which is as wide, may be the header.
     fn check_comment(&self, comment: &ByteRecord) -> Result<(), String> {
-        // Prose has a space after its commas, and several words between them. Typed cells below
-        // the first row suggest that it is no data.
-        let is_spaced = comment.iter().skip(1).all(|cell| cell.starts_with(b" "));
-        let has_words =
-            |cell: &[u8]| cell.strip_prefix(b"#").unwrap_or(cell).trim_ascii().contains(&b' ');
+        // Typed cells below the first row suggest that it is no data. Any comment is as wide as a
+        // single column, so several words are prose there.
+        let text = comment[0].strip_prefix(b"#").unwrap_or(&comment[0]);
+        let is_sentence = comment.len() == 1 && text.trim_ascii().contains(&b' ');
         let has_types = self.rows.iter().skip(1).flatten().any(has_type);
         let is_ruler = comment.as_slice().is_ascii()
             && !comment.as_slice().iter().any(u8::is_ascii_alphanumeric);
-        if is_ruler || is_spaced && (has_types || comment.iter().any(has_words)) {
+        if is_ruler || is_sentence || is_spaced(comment) && has_types {
             return Ok(());
         }
         let shown = excerpt(&Vec::from_iter(comment).join(&self.delimiter));
@@ -640,6 +644,11 @@ fn letters(name: &str) -> String {
 
 fn is_comment(row: &ByteRecord) -> bool {
     row[0].starts_with(b"# ")
+}
+
+/// Returns whether a space follows each delimiter, as it follows the commas of prose.
+fn is_spaced(row: &ByteRecord) -> bool {
+    row.iter().skip(1).all(|cell| cell.starts_with(b" "))
 }
 
 fn year_of(cell: &[u8]) -> Option<i32> {

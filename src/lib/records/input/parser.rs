@@ -592,7 +592,7 @@ mod tests {
         check(&csv, "# all our tags\ntag\nred\n", &[r#"{"tag":"red"}"#]);
         check(&csv, "# a,\"hi\nid,name\n1,\"a\"\n", &[r#"{"id":"1","name":"a"}"#]);
         check(&csv, "# ids\nid\n1\n", &[r#"{"id":"1"}"#]);
-        for comment in ["# note", "# by Ann, in May", "# a,b,c"] {
+        for comment in ["# note", "# by Ann, in May, 2026", "# a,b,c"] {
             let input = format!("{comment}\nname,city\nann,rome\n");
             check(&csv, &input, &[r#"{"name":"ann","city":"rome"}"#]);
         }
