@@ -6,6 +6,9 @@ use std::time::Duration;
 use super::offset_map::OffsetMap;
 use crate::types::{Offset, TopicId, TopicName};
 
+/// Starts the metadata in which a consumer group lists its masks.
+pub(crate) const MASKS_PREFIX: &str = "klog-masks-";
+
 /// Stays below the default `offset.metadata.max.bytes` of 4096.
 pub(crate) const METADATA_BYTES_MAX: usize = 4000;
 /// The retention time of mirror checkpoints. By default, offsets of an empty group expire after a
@@ -84,8 +87,11 @@ impl fmt::Display for CopyCheckpoint {
 }
 
 /// Returns the metadata to commit when a checkpoint's offset is reset manually, so that its owner
-/// still recognizes it. Returns `None` if the metadata is not a checkpoint.
+/// still recognizes it. Returns `None` if the metadata is neither a checkpoint nor a list of masks.
 pub fn metadata_after_reset(metadata: &str) -> Option<String> {
+    if metadata.starts_with(MASKS_PREFIX) && !metadata.contains(' ') {
+        return Some(metadata.to_owned());
+    }
     match CheckpointOwner::of(metadata)? {
         // Keep all offset syncs, because the reset may be undone.
         CheckpointOwner::Mirror => {

@@ -70,6 +70,68 @@ fn a_key_that_a_mask_would_miss_cannot_be_skipped() {
 }
 
 #[test]
+fn a_small_number_in_the_key_can_be_skipped_only_if_another_record_differs() {
+    let node = Node::start();
+    ok_words(&node, "topic create users orders dlt -p 1", "");
+    ok_words(&node, "produce users -K = -Z", "7={\"id\":7}\n8={\"id\":8}\n7=\n");
+    // The record that differs comes after the chance match.
+    ok_words(&node, "produce orders -K = -Z", "7={\"id\":7}\n8={\"id\":3}\n7=\n");
+    let masks =
+        [r#".value.id|=hmac("k")"#, r#".value.id?|=hmac("k")"#, r#".value|={id:(.id|hmac("k"))}"#];
+    for (case, mask) in masks.iter().enumerate() {
+        for flags in ["--on-error skip", "--dead-letter dlt"] {
+            run_words(&node, &format!("topic copy users c {flags} --map {mask}"), "")
+                .assert_failure(1, &["in the key"]);
+            assert_eq!(run_words(&node, "topic describe c", "").code, 1);
+        }
+        let consume = format!("consume users -e -J --on-error skip --map {mask}");
+        assert_eq!(run_words(&node, &consume, "").assert_failure(1, &["in the key"]).stdout, "");
+
+        ok_words(&node, &format!(r#"topic copy users u{case} --map .key|=hmac("k")|{mask}"#), "");
+        ok_words(&node, &format!("topic copy orders o{case} --on-error skip --map {mask}"), "");
+        assert_eq!(ok_words(&node, &format!("consume o{case} -e -f %k,"), ""), "8,7,");
+    }
+}
+
+#[test]
+fn a_group_with_progress_trusts_only_the_masks_that_it_has_found() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1", "");
+    ok_words(&node, "produce t", "{\"email\":\"a\",\"phone\":\"b\"}\n");
+    let run = |flags: &str| run_words(&node, &format!("consume t -e -g {flags}"), "");
+    run("plain").assert_success();
+    run("g --map del(.value.email)").assert_success();
+    ok_words(&node, "topic trim t -o 1 --yes", "");
+    ok_words(&node, "produce t", "{\"phone\":\"SECRET\"}\n");
+    for flags in [
+        "plain --map del(.value.phone_no)",
+        "g --map del(.value.email,.value.phone_no)",
+        "g --jq del(.value.phone_no)",
+        "g --map del(.value.phone_no) --exec cat",
+    ] {
+        assert_eq!(run(flags).assert_failure(1, &["phone_no is not in any record"]).stdout, "");
+    }
+
+    // No record has `email` any more.
+    let both = "g --map del(.value.email,.value.phone)";
+    assert_eq!(run(both).assert_success().stdout, "{}\n");
+    ok_words(&node, "group reset g -t t --to 1 -y", "");
+    assert_eq!(run(both).assert_success().stdout, "{}\n");
+}
+
+#[test]
+fn a_commit_without_a_record_does_not_make_a_group_trust_its_mask() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1", "");
+    ok_words(&node, "produce t", "{}\n");
+    ok_words(&node, "topic trim t -o 1 --yes", "");
+    let words = "consume t -e -g g --on-error skip --map del(.value.phone_no)";
+    ok_words(&node, words, "");
+    ok_words(&node, "produce t", "{\"phone\":\"SECRET\"}\n");
+    assert_eq!(run_words(&node, words, "").assert_failure(1, &["not in any record"]).stdout, "");
+}
+
+#[test]
 fn each_topic_must_have_a_name() {
     let node = Node::start();
     ok_words(&node, "produce a", "{\"email\":\"a\",\"user_id\":1}\n");

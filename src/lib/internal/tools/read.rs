@@ -8,7 +8,7 @@ pub use crate::tools::read::{OwnedRecord, browse};
 
 pub mod pipeline {
     pub use crate::tools::read::pipeline::{
-        Decodings, Expression, KeyFilter, Map, Need, Needs, Nesting, OnError, Pipeline,
+        Decodings, Expression, GroupMasks, KeyFilter, Map, Need, Needs, Nesting, OnError, Pipeline,
         PipelineError, PipelineErrorKind, Presentation, Problem, ProblemKind, Progress, Sample,
         Selected, Selection, Survey, Window, Worker,
     };
@@ -46,7 +46,7 @@ pub mod scan {
 }
 
 pub mod survey {
-    pub use crate::tools::read::survey::{group_progress, sample, share_progress};
+    pub use crate::tools::read::survey::{group_progress, restore_masks, sample, share_progress};
 }
 
 pub mod time_range {

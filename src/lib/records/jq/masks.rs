@@ -48,9 +48,14 @@ impl<'a, 'r> Exposure<'a, 'r> {
         let is_record = is_record || result.is_record();
         let in_labels = [hashed, &self.addresses_in_labels(result)].concat();
         // The key comes first, because a record that fails for another reason may be skipped. So may
-        // one whose key has a small number, since two counters meet by chance.
+        // one whose key has a small number by chance, as order 7 of customer 7 does.
         let mut in_key = in_labels.clone();
-        in_key.retain(|it| it.len() >= EMBEDDED_BYTES_MIN || it.parse::<u32>().is_err());
+        if in_key.iter().any(|it| is_small_number(it)) {
+            for (name, finding) in &self.findings {
+                name.compare_with_key(self.input, finding);
+            }
+            in_key.retain(|it| !is_small_number(it) || self.may_be_key(it));
+        }
         for member in ["key", "key_b64"] {
             let key = result.member(member).unwrap_or_default();
             if self.find_copy(member, &key, &in_key, is_record).is_some() {
@@ -80,6 +85,16 @@ impl<'a, 'r> Exposure<'a, 'r> {
             }
         });
         leak.map_or(Ok(()), |message| Err(Exception::Unmasked(message.into())))
+    }
+
+    /// Returns whether a secret comes from masked fields that have never differed from the key.
+    fn may_be_key(&self, secret: &str) -> bool {
+        let topic = self.input.record().topic;
+        let is_source = |(name, finding): &&(&Name, Finding<'a>)| {
+            name.is_in_value() && any_scalar(&finding.values, &|text| text == secret)
+        };
+        let mut sources = self.findings.iter().filter(is_source).peekable();
+        sources.peek().is_some() && !sources.any(|(name, _)| name.differs_from_key(topic))
     }
 
     /// Returns the email addresses that the result has lost, but that the record's key or a header
@@ -271,6 +286,30 @@ pub(super) fn note_secrets<'a>(input: &Value<'a>, hashed: &mut Vec<Text<'a>>) {
     if hashed.last() != Some(&secret) {
         hashed.push(secret);
     }
+}
+
+/// Returns whether the record has a key and the values, and the key shows none of them.
+pub(super) fn is_apart_from_key(values: &[Value<'_>], input: &JqInput<'_>) -> bool {
+    let Some(bytes) = input.record().key else { return false };
+    let key = [input.unguarded().member("key").unwrap_or_default()];
+    let is_in_key = |secret: &str| {
+        reveals(bytes, secret, true)
+            || any_scalar(&key, &|part| reveals(part.as_bytes(), secret, true))
+    };
+    any_scalar(values, &|text| !text.is_empty()) && !any_scalar(values, &is_in_key)
+}
+
+/// Returns whether the text of a string or a number within the values passes the test.
+fn any_scalar(values: &[Value<'_>], test: &dyn Fn(&str) -> bool) -> bool {
+    values.iter().any(|value| {
+        value.any_part(None, &mut |_, part| {
+            !part.is_container() && text_of(part).is_some_and(|text| test(&text))
+        })
+    })
+}
+
+fn is_small_number(text: &str) -> bool {
+    text.len() < EMBEDDED_BYTES_MIN && text.parse::<u32>().is_ok()
 }
 
 /// Returns whether a value is text with `name:`, `name=` or `"name"`.

@@ -200,12 +200,16 @@ impl JqFilter {
             value: !usage.names_base64_of("value"),
         };
         let names = Name::all(&usage);
+        let mut check = NameCheck::of(&usage, &names);
+        if code.contains("hmac") {
+            check.compare_with_key(&names);
+        }
         let compiled = Compiled {
             code: code.to_owned(),
             prefilter: Prefilter::of(&program.main),
             program,
             tombstone_program,
-            names: NameCheck::of(&usage, &names),
+            names: check,
             masked: names.into_iter().filter(|name| name.is_mask()).collect(),
             usage,
             guard,

@@ -654,12 +654,12 @@ fn a_mask_learns_which_names_elsewhere_are_other_fields() {
 }
 
 #[test]
-fn only_a_small_number_in_the_key_leaves_a_record_that_may_be_skipped() {
+fn a_record_with_a_masked_value_in_its_key_may_not_be_skipped() {
     let hash = r#".value.a |= hmac("k")"#;
     let headers = &[HeaderView { name: b"to", value: Some(b"in@header") }];
     for (code, key, value, is_in_key) in [
-        (hash, "201", r#"{"a":201}"#, Some(false)),
-        (hash, r#"{"id":42}"#, r#"{"a":42}"#, Some(false)),
+        (hash, "201", r#"{"a":201}"#, Some(true)),
+        (hash, r#"{"id":42}"#, r#"{"a":42}"#, Some(true)),
         (hash, r#"{"id":421}"#, r#"{"a":42}"#, None),
         (hash, "4915112345678", r#"{"a":4915112345678}"#, Some(true)),
         (hash, "user:ann", r#"{"a":"ann"}"#, Some(true)),

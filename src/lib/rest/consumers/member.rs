@@ -333,7 +333,8 @@ impl Member {
         if positions.is_empty() {
             return Ok(());
         }
-        for (_, result) in self.source.commit(&positions).await? {
+        let commit = self.source.commit(&positions, &|_| String::new());
+        for (_, result) in commit.await? {
             result?;
         }
         self.committed.extend(positions);

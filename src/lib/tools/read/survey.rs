@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::pipeline::{Pipeline, Progress, Survey};
+use super::pipeline::{GroupMasks, Pipeline, Progress, Survey};
 use super::source::{Ranges, Source};
 use crate::client::{Client, Consumer};
 use crate::records::record::{HeaderView, RecordView};
@@ -64,15 +64,28 @@ async fn sample_topic(source: &mut Source<'_>, logs: Ranges, survey: &mut Survey
     }
 }
 
-/// Returns a consumer group's progress in the topics. Without an answer, it may have some.
-pub async fn group_progress(client: &Client, group: &str, topics: &[TopicName]) -> Progress {
+/// Tells the masks which names a consumer group has found before. Call it before [`sample`].
+pub async fn restore_masks(client: &Client, group: &str, masks: &GroupMasks) {
+    if masks.is_empty() {
+        return;
+    }
     let fetched = timeout(RESPONSE_TIMEOUT, client.admin().group_offsets(group, None)).await;
-    let Ok(Ok(mut offsets)) = fetched else { return Progress::AtStart };
-    offsets.retain(|tp, _| topics.contains(&tp.topic));
-    Progress::of(offsets.values().map(|committed| committed.offset))
+    let Ok(Ok(offsets)) = fetched else { return };
+    for (tp, committed) in &offsets {
+        masks.restore(tp.topic.as_str(), &committed.metadata);
+    }
 }
 
-/// Like [`group_progress`], for a share group.
+/// Returns a consumer group's progress in the topics. Without an answer, it may have some. An
+/// offset does not show that a mask was tried, because the expression may have changed since.
+pub async fn group_progress(client: &Client, group: &str, topics: &[TopicName]) -> Progress {
+    let fetched = timeout(RESPONSE_TIMEOUT, client.admin().group_offsets(group, None)).await;
+    let Ok(Ok(offsets)) = fetched else { return Progress::AtStart };
+    let has_offsets = offsets.keys().any(|tp| topics.contains(&tp.topic));
+    if has_offsets { Progress::AtStart } else { Progress::None }
+}
+
+/// Returns a share group's progress in the topics. Without an answer, it may have some.
 pub async fn share_progress(client: &Client, group: &str, topics: &[TopicName]) -> Progress {
     let fetched = timeout(RESPONSE_TIMEOUT, client.admin().share_group_offsets(group)).await;
     let Ok(Ok(mut offsets)) = fetched else { return Progress::AtStart };

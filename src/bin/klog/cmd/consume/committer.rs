@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use klog::client::{ClientError, CommitResults, ConsumerConfig, ErrorCode};
+use klog::internal::tools::read::pipeline::GroupMasks;
 use klog::internal::tools::read::source::Source;
 use klog::types::{Offset, TopicPartition};
 use tokio::sync::oneshot;
@@ -35,6 +36,7 @@ pub struct Committer {
     in_flight: Option<InFlightCommit>,
     /// Whether a commit failed because the group removed this member, and that is not yet reported.
     was_evicted: bool,
+    masks: GroupMasks,
     out: Output,
 }
 
@@ -57,7 +59,7 @@ enum CommitFailure {
 }
 
 impl Committer {
-    pub fn new(config: &ConsumerConfig, out: Output) -> Committer {
+    pub fn new(config: &ConsumerConfig, masks: GroupMasks, out: Output) -> Committer {
         let interval = (config.group_id.is_some() && config.auto_commit)
             .then_some(config.auto_commit_interval);
         Committer {
@@ -67,6 +69,7 @@ impl Committer {
             sent: BTreeSet::new(),
             in_flight: None,
             was_evicted: false,
+            masks,
             out,
         }
     }
@@ -112,7 +115,7 @@ impl Committer {
         if !changed.is_empty() {
             self.mark_sent(&changed);
             let (sender, response) = oneshot::channel();
-            let commit = source.commit(&changed);
+            let commit = source.commit(&changed, &|tp| self.masks.metadata(tp.topic.as_str()));
             let send_response = async move {
                 let _ = sender.send(commit.await);
             };
@@ -143,7 +146,8 @@ impl Committer {
         offsets
             .retain(|tp, offset| self.sent.contains(tp) || self.committed.get(tp) != Some(offset));
         self.mark_sent(&offsets);
-        let response = source.commit(&offsets).await;
+        let commit = source.commit(&offsets, &|tp| self.masks.metadata(tp.topic.as_str()));
+        let response = commit.await;
         self.handle_response(offsets, response)
     }
 
@@ -248,6 +252,10 @@ impl CommitFailure {
 mod tests {
     use super::*;
 
+    fn committer_with(config: &ConsumerConfig) -> Committer {
+        Committer::new(config, GroupMasks::default(), Output::default())
+    }
+
     #[test]
     fn commit_errors_are_classified() {
         for (code, expected) in [
@@ -273,7 +281,7 @@ mod tests {
 
     #[test]
     fn eviction_is_reported_once() {
-        let mut committer = Committer::new(&ConsumerConfig::default(), Output::default());
+        let mut committer = committer_with(&ConsumerConfig::default());
         for (code, was_evicted) in
             [(ErrorCode::IllegalGeneration, false), (ErrorCode::UnknownMemberId, true)]
         {
@@ -290,10 +298,10 @@ mod tests {
             auto_commit_interval: Duration::ZERO,
             ..ConsumerConfig::default()
         };
-        assert!(!Committer::new(&config, Output::default()).is_due());
+        assert!(!committer_with(&config).is_due());
         config.group_id = Some("g".to_owned());
-        assert!(Committer::new(&config, Output::default()).is_due());
+        assert!(committer_with(&config).is_due());
         config.auto_commit = false;
-        assert!(!Committer::new(&config, Output::default()).is_due());
+        assert!(!committer_with(&config).is_due());
     }
 }

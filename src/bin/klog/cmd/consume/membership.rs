@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use klog::client::ClientError;
 use klog::internal::records::offset_expr::OffsetExpr;
 use klog::internal::tools::CancellationToken;
+use klog::internal::tools::read::pipeline::GroupMasks;
 use klog::internal::tools::read::source::{POLL_TIMEOUT, Source};
 use klog::types::{Offset, TopicPartition};
 
@@ -43,7 +44,11 @@ impl Membership {
         let group = mode.group()?;
         let has_explicit_start = options.range.from.is_some_and(|expr| expr != OffsetExpr::Stored);
         Some(Membership {
-            committer: Committer::new(&session.client.config().consumer, session.out),
+            committer: Committer::new(
+                &session.client.config().consumer,
+                GroupMasks::of(&options.pipeline),
+                session.out,
+            ),
             offsets: ReadOffsets::default(),
             owned: BTreeSet::new(),
             resume_notice: has_explicit_start.then(|| group.to_owned()),

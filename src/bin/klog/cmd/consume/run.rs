@@ -1,7 +1,7 @@
 //! Connects, plans the offsets and starts the loop of the mode.
 
 use klog::internal::records::offset_expr::OffsetExpr;
-use klog::internal::tools::read::pipeline::Progress;
+use klog::internal::tools::read::pipeline::{GroupMasks, Progress};
 use klog::internal::tools::read::source::{Plan, PlanParams};
 use klog::internal::tools::read::survey;
 use klog::types::TopicName;
@@ -82,6 +82,10 @@ fn consume(
         && let Some(partition) = narrow(&mut options.pipeline, &session, topic)?
     {
         options.partitions = Some([partition].into());
+    }
+    if let Some(group) = mode.group() {
+        let masks = GroupMasks::of(&options.pipeline);
+        session.block_on(survey::restore_masks(&session.client, group, &masks));
     }
     check_names(&options.pipeline, &session, &topics, || match mode.group() {
         Some(group) => session.block_on(survey::group_progress(&session.client, group, &topics)),

@@ -21,6 +21,7 @@ use self::search::visit_at;
 pub(super) use self::search::{Finding, Miss};
 use super::expect::Expectation;
 use super::input::JqInput;
+use super::masks::is_apart_from_key;
 use super::syntax;
 use super::usage::{Action, Form, Mention, Step, Usage};
 use crate::schema::Declaration;
@@ -37,6 +38,8 @@ pub struct NameCheck(Vec<(Subject, Option<Doubt>)>);
 enum Subject {
     Name(Arc<Name>),
     Comparison(Expectation),
+    /// Whether a masked name is a copy of the key. It raises no doubt.
+    KeyCopy(Arc<Name>),
 }
 
 /// A name in an expression. Through it, a sample tells the workers what it has found about a mask.
@@ -48,11 +51,18 @@ pub(super) struct Name {
     /// Whether a record must have it, unless an earlier one of its topic did.
     is_required: AtomicBool,
     /// The topics in which a record has had it.
-    topics: Mutex<BTreeSet<String>>,
+    topics: TopicSet,
+    /// The topics in which an earlier run has found it.
+    earlier_topics: TopicSet,
+    /// The topics in which a record has had it with a value that is not in its key.
+    topics_with_other_key: TopicSet,
     /// The paths of the similar fields that a record has had together with it, and whether their
     /// text has always been another.
     distinct: Mutex<BTreeMap<String, bool>>,
 }
+
+#[derive(Debug, Default)]
+struct TopicSet(Mutex<BTreeSet<String>>);
 
 /// A likely mistake. A later record of the sample can refute it.
 #[derive(Clone, Debug)]
@@ -62,7 +72,7 @@ pub struct Doubt {
     evidence: String,
     /// Says how to correct or accept it.
     pub hint: String,
-    /// Whether it is about a masked name.
+    /// Whether it is about a masked name that no earlier run is known to have found.
     pub is_mask: bool,
 }
 
@@ -82,6 +92,12 @@ impl NameCheck {
         NameCheck(subjects.map(|subject| (subject, None)).collect())
     }
 
+    /// Makes a sample look for a record in which each masked field differs from the key.
+    pub(super) fn compare_with_key(&mut self, names: &[Arc<Name>]) {
+        let masked = names.iter().filter(|name| name.is_mask() && name.is_in_value());
+        self.0.extend(masked.map(|name| (Subject::KeyCopy(Arc::clone(name)), None)));
+    }
+
     /// Returns whether no record can raise a doubt any more.
     pub fn is_settled(&self) -> bool {
         self.0.is_empty()
@@ -89,12 +105,13 @@ impl NameCheck {
 
     /// Returns whether something unsettled can be in this member of the record.
     pub fn looks_into(&self, member: &str) -> bool {
-        let mut first_steps = self.0.iter().map(|(subject, _)| match subject {
-            Subject::Name(name) => &name.mention.parent[0],
-            Subject::Comparison(comparison) => &comparison.place[0],
-        });
         let is_anywhere = |first: &Step| !matches!(first, Step::Name(_)) && member == "value";
-        first_steps.any(|first| first.is_name(member) || is_anywhere(first))
+        let leads_there = |first: &Step| first.is_name(member) || is_anywhere(first);
+        self.0.iter().any(|(subject, _)| match subject {
+            Subject::Name(name) => leads_there(&name.mention.parent[0]),
+            Subject::Comparison(comparison) => leads_there(&comparison.place[0]),
+            Subject::KeyCopy(_) => matches!(member, "key" | "value"),
+        })
     }
 
     /// Notes what a record of the sample settles, or speaks against.
@@ -103,6 +120,11 @@ impl NameCheck {
             let (is_settled, doubt) = match subject {
                 Subject::Name(name) => name.observe(input),
                 Subject::Comparison(comparison) => compare(comparison, input),
+                Subject::KeyCopy(name) => {
+                    name.compare_with_key(input, &name.search(&input.unguarded()));
+                    let record = input.record();
+                    (record.key.is_none() || name.differs_from_key(record.topic), None)
+                }
             };
             if doubt.is_some() && known.as_ref().is_none_or(|it| it.evidence.is_empty()) {
                 *known = doubt;
@@ -122,6 +144,48 @@ impl NameCheck {
             if let Subject::Name(name) = subject {
                 name.is_required.store(true, Ordering::Relaxed);
             }
+        }
+    }
+
+    /// Returns whether a masked name is unsettled.
+    pub fn has_masks(&self) -> bool {
+        self.masks().next().is_some()
+    }
+
+    /// Returns the ids of the masked names that a record of the topic may lack by now.
+    pub fn found_masks(&self, topic: &str) -> Vec<u32> {
+        let is_found = |name: &&Name| {
+            !name.is_required.load(Ordering::Relaxed)
+                || name.topics.contains(topic)
+                || name.earlier_topics.contains(topic)
+        };
+        self.masks().filter(is_found).map(Name::id).collect()
+    }
+
+    /// Notes that [`NameCheck::found_masks`] has returned these ids in an earlier run.
+    pub fn restore_masks(&self, topic: &str, ids: &[u32]) {
+        for name in self.masks().filter(|name| ids.contains(&name.id())) {
+            name.earlier_topics.insert(topic);
+        }
+    }
+
+    fn masks(&self) -> impl Iterator<Item = &Name> {
+        self.0.iter().filter_map(|(subject, _)| match subject {
+            Subject::Name(name) if name.is_mask() => Some(&**name),
+            Subject::Name(_) | Subject::Comparison(_) | Subject::KeyCopy(_) => None,
+        })
+    }
+}
+
+impl TopicSet {
+    fn contains(&self, topic: &str) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(topic)
+    }
+
+    fn insert(&self, topic: &str) {
+        let mut topics = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !topics.contains(topic) {
+            topics.insert(topic.to_owned());
         }
     }
 }
@@ -164,9 +228,21 @@ impl Name {
             mention: mention.clone(),
             neighbours: all.iter().filter(is_neighbour).map(|it| it.name.clone()).collect(),
             is_required: AtomicBool::new(false),
-            topics: Mutex::default(),
+            topics: TopicSet::default(),
+            earlier_topics: TopicSet::default(),
+            topics_with_other_key: TopicSet::default(),
             distinct: Mutex::default(),
         }
+    }
+
+    /// Returns a checksum of the path. Groups store it, so it must not change between releases.
+    fn id(&self) -> u32 {
+        let parents = self.mention.parent.iter().filter_map(|step| match step {
+            Step::Name(name) => Some(name.as_str()),
+            Step::Each | Step::Descend | Step::FromJson | Step::Entries => None,
+        });
+        let path = Vec::from_iter(parents.chain([self.mention.name.as_str()])).join("\0");
+        crc_fast::crc32_iscsi(path.as_bytes())
     }
 
     pub fn is_mask(&self) -> bool {
@@ -213,7 +289,7 @@ impl Name {
             claim: format!("the {} is not", self.subject()),
             evidence,
             hint: format!("correct the name, or write {} {intent}", self.optional_form()),
-            is_mask: self.is_mask(),
+            is_mask: self.is_mask() && !self.earlier_topics.contains(input.record().topic),
         };
         (false, Some(doubt))
     }
@@ -223,6 +299,7 @@ impl Name {
         let mut finding = self.search(&input.unguarded());
         finding.is_overdue = self.is_required.load(Ordering::Relaxed)
             && !self.is_had_by(input, &finding)
+            && !self.earlier_topics.contains(input.record().topic)
             && input.record().value.is_some();
         let text = finding.values.first().and_then(|value| value.as_str());
         for miss in finding.misses.iter().filter(|miss| miss.is_beside_name) {
@@ -243,11 +320,23 @@ impl Name {
             return is_had;
         }
         let topic = input.record().topic;
-        let mut topics = self.topics.lock().unwrap_or_else(PoisonError::into_inner);
-        if is_had && !topics.contains(topic) {
-            topics.insert(topic.to_owned());
+        if is_had {
+            self.topics.insert(topic);
         }
-        topics.contains(topic)
+        is_had || self.topics.contains(topic)
+    }
+
+    /// Notes whether the record shows that the field is no copy of the key.
+    pub fn compare_with_key(&self, input: &JqInput<'_>, finding: &Finding<'_>) {
+        let topic = input.record().topic;
+        if !self.differs_from_key(topic) && is_apart_from_key(&finding.values, input) {
+            self.topics_with_other_key.insert(topic);
+        }
+    }
+
+    /// Returns whether a record of the topic has shown that the field is no copy of the key.
+    pub fn differs_from_key(&self, topic: &str) -> bool {
+        self.topics_with_other_key.contains(topic)
     }
 
     /// Returns whether a near miss in a record that lacks the name is known to be another field.

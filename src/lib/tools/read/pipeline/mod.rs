@@ -25,7 +25,7 @@ use decode::Decoder;
 pub use decode::{Decodings, Nesting};
 pub use error::{OnError, PipelineError, PipelineErrorKind, Problem, ProblemKind};
 pub use expression::Expression;
-pub use names::{Progress, Survey};
+pub use names::{GroupMasks, Progress, Survey};
 pub use needs::{Need, Needs};
 pub use reshape::Map;
 pub use select::{KeyFilter, Sample, Selection};

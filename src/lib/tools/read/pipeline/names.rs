@@ -8,7 +8,11 @@ use super::needs::{Need, Needs};
 use crate::records::jq::{JqInput, NameCheck};
 use crate::records::record::RecordView;
 use crate::tools::Reporter;
+use crate::tools::checkpoint::MASKS_PREFIX;
 use crate::types::Offset;
+
+/// The ids that fit into the default `offset.metadata.max.bytes` of 4096.
+const MASKS_MAX: usize = 400;
 
 /// What the records so far say about the expressions of a pipeline.
 #[derive(Debug)]
@@ -31,10 +35,45 @@ struct Unsettled {
 pub enum Progress {
     /// Nothing, so this is the first run.
     None,
-    /// They have passed no record, which leaves a mask untried.
+    /// Nothing that shows that they have tried a mask, apart from any [`GroupMasks`].
     AtStart,
     /// They have passed records.
     Advanced,
+}
+
+/// The masked names that a consumer group keeps in the metadata of its commits.
+///
+/// Retention can remove every record with a masked field. Only this tells such a name from one that
+/// has been misspelled since the last run.
+#[derive(Clone, Debug, Default)]
+pub struct GroupMasks(Vec<NameCheck>);
+
+impl GroupMasks {
+    /// Returns the masks of a pipeline. They share their state with its workers.
+    pub fn of(pipeline: &Pipeline) -> GroupMasks {
+        let checks = checks_of(pipeline).map(|(_, check)| check);
+        GroupMasks(checks.filter(NameCheck::has_masks).collect())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the metadata for a commit in this topic. It is empty without a mask.
+    pub fn metadata(&self, topic: &str) -> String {
+        let ids = self.0.iter().flat_map(|check| check.found_masks(topic));
+        let ids = Vec::from_iter(ids.take(MASKS_MAX).map(|id| format!("{id:x}")));
+        if ids.is_empty() { String::new() } else { format!("{MASKS_PREFIX}{}", ids.join(".")) }
+    }
+
+    /// Notes the names in the metadata of an earlier commit.
+    pub(crate) fn restore(&self, topic: &str, metadata: &str) {
+        let Some(ids) = metadata.strip_prefix(MASKS_PREFIX) else { return };
+        let ids = Vec::from_iter(ids.split('.').filter_map(|id| u32::from_str_radix(id, 16).ok()));
+        for check in &self.0 {
+            check.restore_masks(topic, &ids);
+        }
+    }
 }
 
 impl Progress {
@@ -52,11 +91,7 @@ impl Survey {
     /// Starts without a record. Messages call those that it will observe `records`. The workers of
     /// the pipeline learn what it finds.
     pub fn new(pipeline: &Pipeline, records: &str) -> Survey {
-        let map = pipeline.map.iter().map(|map| &map.expression);
-        let stages = pipeline.selection.conditions.iter().chain(map);
-        let own = stages.map(|stage| (stage.name, stage.filter.name_check().clone()));
-        let all = own.chain(pipeline.output_names.iter().cloned());
-        let checks = all.filter(|(_, check)| !check.is_settled());
+        let checks = checks_of(pipeline).filter(|(_, check)| !check.is_settled());
         let unsettled =
             checks.map(|(flag, check)| Unsettled { flag, check, records: records.to_owned() });
         Survey { decoder: pipeline.worker().decoder, unsettled: unsettled.collect() }
@@ -125,4 +160,12 @@ impl Survey {
         }
         Ok(())
     }
+}
+
+/// Returns the check of each expression, with its flag.
+fn checks_of(pipeline: &Pipeline) -> impl Iterator<Item = (&'static str, NameCheck)> {
+    let map = pipeline.map.iter().map(|map| &map.expression);
+    let stages = pipeline.selection.conditions.iter().chain(map);
+    let own = stages.map(|stage| (stage.name, stage.filter.name_check().clone()));
+    own.chain(pipeline.output_names.iter().cloned())
 }

@@ -41,10 +41,11 @@ impl Source<'_> {
     pub fn commit(
         &self,
         offsets: &BTreeMap<TopicPartition, Offset>,
+        metadata_of: &dyn Fn(&TopicPartition) -> String,
     ) -> impl Future<Output = Result<CommitResults, ClientError>> + Send + use<> {
         let with_epoch = |(tp, offset): (&TopicPartition, &Offset)| {
             let epoch = self.epoch_before(tp, *offset);
-            (tp.clone(), CommittedOffset { epoch, ..CommittedOffset::at(*offset) })
+            (tp.clone(), CommittedOffset { offset: *offset, epoch, metadata: metadata_of(tp) })
         };
         self.consumer.commit_each(&Vec::from_iter(offsets.iter().map(with_epoch)))
     }
