@@ -153,6 +153,21 @@ fn compaction_within_the_retention_of_tombstones_costs_only_the_new_records() {
 }
 
 #[test]
+fn a_key_stays_deleted_after_tombstones_were_purged_between_two_runs() {
+    let scene = Scene::new();
+    let keep = |time: &str| format!("a topic config set t delete.retention.ms={time} -y");
+    scene.ok(&format!("a topic create t $COMPACTED; {}", keep("1d")));
+    scene.ok("printf 'dead:1\\nlive:1\\n' | a produce t -K:; a backup dir; b restore dir");
+    scene.ok(&format!("{}; echo dead: | a produce t -K: -Z", keep("0")));
+    scene.wait_for("echo filler:1 | a produce t -K:; a consume t -e -K: > all; ! grep dead all");
+    scene.ok(&format!("{}; a backup dir; b restore dir; b restore dir --prefix new.", keep("1d")));
+    for topic in ["t", "new.t"] {
+        let keys = format!("b consume {topic} --last-per-key -f '%k\\n' | sort");
+        assert_eq!(scene.words(&keys), "filler live", "{topic}");
+    }
+}
+
+#[test]
 fn a_moment_within_a_transaction_has_none_of_its_records() {
     let scene = Scene::new();
     // Both transactions are open at the first moment, and only the first ends before the second.

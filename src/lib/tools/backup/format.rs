@@ -121,6 +121,10 @@ pub(super) struct SavedPartition {
     /// Whether compaction may have removed the tombstone of a saved value before it was saved.
     #[serde(default, skip_serializing_if = "is_default")]
     pub may_lack_tombstones: bool,
+    /// Whether compaction has removed unsaved records since the saved keys were last compared with
+    /// the cluster's.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_unchecked_gap: bool,
     /// When the partition was last saved afresh, or 0. Only the pieces of this series count.
     #[serde(default, skip_serializing_if = "is_default")]
     pub series: i64,

@@ -3,6 +3,7 @@
 //! A run fetches the groups, then the end offsets, then the schemas. So no group is past the end of
 //! its saved records, and no saved record lacks its schema.
 
+mod lost_keys;
 mod monitor;
 mod records;
 mod schema_ids;

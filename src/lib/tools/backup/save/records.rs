@@ -2,7 +2,7 @@
 //!
 //! Compaction keeps a tombstone for `delete.retention.ms`. A partition with removed offsets that was
 //! last read longer ago than that may have lost one, and with it the deletion of a saved key. Then it
-//! is saved afresh, as a new series.
+//! is saved afresh, as a new series. So is one that has lost a saved key within that time.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,7 +16,7 @@ use crate::tools::admin::topic_config::CLEANUP_POLICY;
 use crate::tools::backup::format::{State, offset};
 use crate::tools::backup::segment::SeriesKey;
 use crate::tools::read::source::{POLL_TIMEOUT, Source, SourceEvent};
-use crate::tools::{CancellationToken, ToolError, ToolErrorKind};
+use crate::tools::{ToolError, ToolErrorKind};
 use crate::types::{Offset, TopicPartition};
 
 const DELETE_RETENTION: &str = "delete.retention.ms";
@@ -42,6 +42,7 @@ impl Saver<'_, '_> {
         let mut caught_up = Vec::new();
         for restarts_count in 0.. {
             let read = self.read(&tps, cluster, on_progress)?;
+            self.check_gaps(&read)?;
             tps.clear();
             for tp in read {
                 // Compaction only removes records, so two reads with as many have found the same.
@@ -98,9 +99,7 @@ impl Saver<'_, '_> {
 
         let mut committed_at = Instant::now();
         while !source.is_done() {
-            if self.cancellation.is_some_and(CancellationToken::is_cancelled) {
-                return Err(ToolError::new(ToolErrorKind::Cancelled, "interrupted"));
-            }
+            self.check_cancellation()?;
             match from.wait(source.next(POLL_TIMEOUT))? {
                 Some(SourceEvent::Records { fetched, end }) => {
                     self.on_records(&mut source, &fetched, end)?
@@ -155,7 +154,7 @@ impl Saver<'_, '_> {
         }
         if restarts_count == 0 && !self.fresh.contains_key(tp) {
             self.backup.reporter.info(&format!(
-                "saving {tp} afresh: it was compacted, and last read more than {DELETE_RETENTION} ago"
+                "saving {tp} afresh: compaction may have removed a tombstone before it was saved"
             ));
         }
         true
@@ -173,6 +172,7 @@ impl Saver<'_, '_> {
         saved.epoch = None;
         saved.open.clear();
         saved.may_lack_tombstones = false;
+        saved.has_unchecked_gap = false;
         saved.is_partial = true;
     }
 
@@ -224,6 +224,9 @@ impl Saver<'_, '_> {
             let intact_count = batches.partition_point(|it| it.header().base_offset < intact_end);
             self.note_time(tp, &batches[..intact_count]);
             self.on_removed(tp);
+            if !self.fresh.contains_key(tp) {
+                self.partition(tp).has_unchecked_gap = true;
+            }
         }
         self.note_time(tp, &batches);
         self.append(tp, &batches)?;
@@ -321,7 +324,7 @@ impl Saver<'_, '_> {
         }
     }
 
-    fn series_key(&mut self, tp: &TopicPartition) -> SeriesKey {
+    pub(super) fn series_key(&mut self, tp: &TopicPartition) -> SeriesKey {
         SeriesKey {
             topic: self.keys[&tp.topic].clone(),
             partition: tp.partition.get().unsigned_abs(),
