@@ -149,14 +149,29 @@ fn jobs_do_not_repeat_their_work_in_a_restored_topic() {
     scene.ok(&format!("echo 3 >> app.log; a {ship}; b {ship}; b produce new --follow app.log -e"));
     assert_eq!(scene.words("a consume logs -e; b consume logs -e"), "1 2 3 1 2 3");
 
-    let unmarked = scene.run("b restore dir -t t --prefix x. --progress-topic p").assert_success();
-    assert!(unmarked.stderr.contains("cannot tell that these topics were restored"));
-
     scene.run("b topic redrive dlq -y").assert_failure(1, &["was restored", "-p 0 -o 1"]);
     scene.ok(&format!("b {fail}; b topic redrive dlq -y -p 0 -o 1"));
     assert_eq!(scene.words("b consume t -e"), "job job job");
     scene.ok("b topic redrive dlq -y -o :1 --again; b topic redrive dlq -y");
     assert_eq!(scene.words("b consume t -e"), "job job job job");
+}
+
+#[test]
+fn jobs_learn_of_a_restore_from_a_progress_topic_that_the_user_has_named() {
+    let scene = Scene::new();
+    let ship = "produce logs --follow app.log -e -q";
+    scene.ok(&format!(
+        "seq 2 > app.log; a {ship}; echo job | a produce t; a topic create dlq -p 1
+         a consume t -g g -e --retries 0 --dead-letter dlq --exec false
+         a topic redrive dlq -y; a backup dir; b restore dir --progress-topic team.progress"
+    ));
+    scene.run(&format!("b {ship}")).assert_failure(1, &["was restored", "-o end"]);
+    scene.run("b topic redrive dlq -y").assert_failure(1, &["was restored", "-p 0 -o 1"]);
+    scene.ok(&format!("b {ship} -o end; b produce new --follow app.log -e"));
+    assert_eq!(
+        scene.words("b consume logs -e; b consume new -e; b consume t -e"),
+        "1 2 1 2 job job"
+    );
 }
 
 #[test]

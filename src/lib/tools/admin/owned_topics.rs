@@ -181,39 +181,12 @@ async fn by_records(
     is_mirror: bool,
     reporter: &dyn Reporter,
 ) -> Result<BTreeSet<TopicName>, ClientError> {
-    let mut owned = BTreeSet::new();
-    let ranges = compacted_ranges(client, topics).await?;
-    if ranges.is_empty() {
-        return Ok(owned);
-    }
-
-    let consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
-    let mut source = Source::new(consumer, reporter);
-    source.limit_fetches(Some(FETCH_BYTES));
-    source.read(ranges).await?;
-    while let Some(event) = source.next_event().await? {
-        let fetched = match event {
-            SourceEvent::Records { fetched, .. } => fetched,
-            SourceEvent::Failed { error, .. } if !is_hidden(&error) => return Err(error),
-            _ => continue,
-        };
-        let first = fetched.for_each(|record| match record.key {
-            Some(key) if is_progress_record(key, record.value) => ControlFlow::Break(true),
-            // A registry's first record has no value, but other tombstones show nothing.
-            Some(key) if !is_mirror && is_state_record(key, record.value) => {
-                ControlFlow::Break(true)
-            }
-            Some(_) | None if record.value.is_none() => ControlFlow::Continue(()),
-            Some(_) | None => ControlFlow::Break(false),
-        })?;
-        if let ControlFlow::Break(is_owned) = first {
-            source.finish(fetched.tp());
-            if is_owned {
-                owned.insert(fetched.tp().topic.clone());
-            }
-        }
-    }
-
+    let is_owned: RecordTest = if is_mirror {
+        is_progress_record
+    } else {
+        |key, value| is_progress_record(key, value) || is_state_record(key, value)
+    };
+    let mut owned = by_first_record(client, topics, is_owned, reporter).await?;
     if is_mirror {
         return Ok(owned);
     }
@@ -229,6 +202,49 @@ async fn by_records(
         }
     }
     Ok(owned)
+}
+
+/// Tests the key and the value of a record.
+type RecordTest = fn(&[u8], Option<&[u8]>) -> bool;
+
+/// Returns the compacted ones of `topics` in which the first record of a partition passes `test`.
+/// It leaves out those that the client may not read.
+pub(in crate::tools) async fn by_first_record(
+    client: &Client,
+    topics: &[&TopicInfo],
+    test: RecordTest,
+    reporter: &dyn Reporter,
+) -> Result<BTreeSet<TopicName>, ClientError> {
+    let mut found = BTreeSet::new();
+    let ranges = compacted_ranges(client, topics).await?;
+    if ranges.is_empty() {
+        return Ok(found);
+    }
+
+    let consumer = Consumer::with_isolation(client, Isolation::ReadUncommitted);
+    let mut source = Source::new(consumer, reporter);
+    source.limit_fetches(Some(FETCH_BYTES));
+    source.read(ranges).await?;
+    while let Some(event) = source.next_event().await? {
+        let fetched = match event {
+            SourceEvent::Records { fetched, .. } => fetched,
+            SourceEvent::Failed { error, .. } if !is_hidden(&error) => return Err(error),
+            _ => continue,
+        };
+        let first = fetched.for_each(|record| match record.key {
+            // A registry's first record has no value, but other tombstones show nothing.
+            Some(key) if test(key, record.value) => ControlFlow::Break(true),
+            Some(_) | None if record.value.is_none() => ControlFlow::Continue(()),
+            Some(_) | None => ControlFlow::Break(false),
+        })?;
+        if let ControlFlow::Break(has_passed) = first {
+            source.finish(fetched.tp());
+            if has_passed {
+                found.insert(fetched.tp().topic.clone());
+            }
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the offsets of the partitions of compacted topics that have records.

@@ -3,7 +3,7 @@
 //! A restore gives records new offsets, and brings back no job's progress. So a job without progress
 //! may have handled them before, and an offset from an earlier time may name another record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -33,18 +33,28 @@ struct Origin {
 }
 
 impl RestoredTopics {
-    /// Reads the default progress topics of all restores that the user may describe.
+    /// Reads the progress topics of all restores, as far as the user may.
     pub fn fetch(to: Endpoint<'_>, reporter: &dyn Reporter) -> Result<RestoredTopics, ToolError> {
         let cluster = to.wait(to.client.metadata(Topics::All))?;
         let prefix = format!("{PROGRESS_PREFIX}{RESTORE_ID_PREFIX}");
+        let tolerate = |error: ToolError| {
+            if error.is_retriable() {
+                return Err(error);
+            }
+            reporter.warn(&format!("cannot tell which topics were restored: {error}"));
+            Ok(())
+        };
+        let defaults = cluster.topics.keys().filter(|name| name.as_str().starts_with(&prefix));
+        let mut stores = BTreeSet::from_iter(defaults.cloned());
+        match ProgressStore::named_topics(to, &cluster, reporter) {
+            Ok(named) => stores.extend(named),
+            Err(error) => tolerate(error)?,
+        }
         let mut origins = Vec::new();
-        for store in cluster.topics.keys().filter(|name| name.as_str().starts_with(&prefix)) {
+        for store in &stores {
             match ProgressStore::in_topic(store).peek(to, reporter) {
                 Ok(entries) => origins.extend(entries.iter().filter_map(parse)),
-                Err(error) if error.is_retriable() => return Err(error),
-                Err(error) => {
-                    reporter.warn(&format!("cannot tell which topics were restored: {error}"))
-                }
+                Err(error) => tolerate(error)?,
             }
         }
         origins.retain(|(name, origin)| {
@@ -111,6 +121,8 @@ pub(in crate::tools) fn mark_restored(
 }
 
 fn parse((key, text): (&String, &String)) -> Option<(TopicName, Origin)> {
+    // In a topic that the user has named, the owner precedes the key.
+    let key = key.rsplit(' ').next()?;
     let name = TopicName::new(key.strip_prefix(KEY_PREFIX)?).ok()?;
     Some((name, serde_json::from_str(text).ok()?))
 }

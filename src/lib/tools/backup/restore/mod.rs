@@ -220,12 +220,6 @@ impl<'a> Restore<'a> {
         }
         progress.job.commit()?;
         progress.job.close()?;
-        if self.params.progress_topic.is_some() {
-            self.reporter.warn(
-                "with --progress-topic, other commands cannot tell that these topics were restored; \
-                 start a log shipper with -o end, and a redrive after the restored dead letters",
-            );
-        }
         Ok(summary)
     }
 

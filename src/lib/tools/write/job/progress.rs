@@ -10,8 +10,11 @@ use std::time::{Duration, Instant};
 use siphasher::sip::SipHasher;
 
 use super::{Guarantee, Job};
-use crate::client::{ClientError, ErrorCode, Isolation, NewRecord, TopicInfo, TopicWriter, Topics};
+use crate::client::{
+    ClientError, Cluster, ErrorCode, Isolation, NewRecord, TopicInfo, TopicWriter, Topics,
+};
 use crate::records::error::Context as _;
+use crate::tools::admin::owned_topics::by_first_record;
 use crate::tools::admin::state_topics::{LEDGER_PREFIX, PROGRESS_PREFIX};
 use crate::tools::admin::topic_config::policy_of;
 use crate::tools::read::blocking::read_records;
@@ -71,9 +74,30 @@ impl ProgressStore {
         }
     }
 
-    /// Names the store in a default topic, whose transactional id is unknown. It can only be read.
+    /// Names all stores in a topic, whose transactional ids are unknown. They can only be read. In
+    /// a topic that a user has named, the keys include their owners.
     pub(in crate::tools::write) fn in_topic(topic: &TopicName) -> ProgressStore {
         ProgressStore::named("", topic.clone(), None)
+    }
+
+    /// Returns the topics that users have named for progress, as far as the client may read them.
+    pub(in crate::tools::write) fn named_topics(
+        to: Endpoint<'_>,
+        cluster: &Cluster,
+        reporter: &dyn Reporter,
+    ) -> Result<BTreeSet<TopicName>, ToolError> {
+        let mut topics = Vec::new();
+        for topic in cluster.topics.values().filter(|topic| !topic.internal) {
+            // Progress is in the first partition. An unrelated topic's outage must stop no job.
+            if topic.partitions.first().is_some_and(|first| first.leader.is_some()) {
+                let mut topic = topic.clone();
+                topic.partitions.truncate(1);
+                topics.push(topic);
+            }
+        }
+        let topics = Vec::from_iter(&topics);
+        let has_owner = |key: &[u8], _: Option<&[u8]>| key.starts_with(NAMED_KEY_PREFIX.as_bytes());
+        Ok(to.wait(by_first_record(to.client, &topics, has_owner, reporter))?)
     }
 
     fn named(owner: &str, default: TopicName, topic: Option<&TopicName>) -> ProgressStore {
