@@ -212,6 +212,44 @@ fn first_append_does_not_replace_a_key_with_a_value_that_it_would_delete() {
 }
 
 #[test]
+fn resumed_append_does_not_replace_a_key_with_a_value_that_it_would_delete() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    for records in ["own=2\nmoved=1\n", "moved=2\nown=2\nmoved=1\nown=3\n"] {
+        ok_words(&node, "produce t -K =", records);
+        for value in [1, 2] {
+            let copy = format!("topic copy t c --where .value=={value} --append --txn id{value}");
+            ok_words(&node, &copy, "");
+        }
+    }
+    let copied = "moved=1\nown=2\nmoved=NULL\nmoved=1\nown=2\nown=NULL\n";
+    assert_eq!(ok_words(&node, "consume c -e -K = -Z", ""), copied);
+}
+
+#[test]
+fn mapped_append_deletes_only_the_keys_that_may_be_its_own() {
+    let node = Node::start();
+    ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -K = --timestamp 2026-01-05T13:00Z", "tied=2\ntied=1\nlater=2\n");
+    let copy = |target: &str, value: u32, map: &str| {
+        let copy = format!("topic copy t {target} --where .value=={value} --append --map {map}");
+        ok_words(&node, &copy, "");
+        ok_words(&node, &format!("consume {target} -e -K = -Z"), "")
+    };
+    copy("own", 2, ".value+=10");
+    ok_words(&node, "produce t -K = --timestamp 2026-01-05T14:00Z", "later=1\n");
+
+    for (target, map) in [("values", ".value+=10"), ("keys", ".key+=\"x\"")] {
+        let first = copy(target, 1, map);
+        assert_eq!(copy(target, 2, map), first, "{map}");
+    }
+    copy("other", 1, ".value+=10");
+    assert!(!copy("other", 2, ".value+=20").contains("later=NULL"));
+    // The earlier run is unrecognizable, because the map has other results now.
+    assert!(copy("own", 2, ".value+=20").ends_with("later=NULL\n"));
+}
+
+#[test]
 fn resumable_copy_takes_over_the_keys_of_a_plain_one() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");

@@ -5,6 +5,7 @@
 //! the checkpoints as they are after the fencing, and assigns the remaining offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -248,9 +249,10 @@ impl<'a> CopyPlan<'a> {
         self.from.wait(wait)?.pop_first().map_or(Ok(()), |(_, error)| Err(error))
     }
 
-    /// Returns the source offsets that a first run would read.
+    /// Returns the source offsets that this run would read. Until [`CopyPlan::copier`] has loaded
+    /// the checkpoints, they are those of a first run.
     pub fn ranges(&self) -> Result<Ranges, ClientError> {
-        self.resolve_ranges(&self.source_watermarks()?, true)
+        self.resolve_ranges(&self.source_watermarks()?, &self.saved.checkpoints)
     }
 
     /// Creates the copier, and fences earlier runs. Call it before the target is created, so that a
@@ -389,15 +391,13 @@ impl<'a> CopyPlan<'a> {
             Some(id) => self.check_target(id, checkpoints)?,
             None => BTreeMap::new(),
         };
-        let is_first_run = checkpoints.keys().all(|tp| tp.topic != *from);
-        let ranges = self.resolve_ranges(&ends, is_first_run)?;
+        let ranges = self.resolve_ranges(&ends, checkpoints)?;
 
         let mut total = 0;
         let mut positions = Vec::new();
         for (tp, range) in &ranges {
             let checkpoint = checkpoints.get(tp);
-            let [start, end] = [range.start, range.end]
-                .map(|offset| checkpoint.map_or(offset, |at| at.offset.max(offset)));
+            let Range { start, end } = *range;
             total += (end - start).get();
             // Partitions with nothing to copy are needed only for their checkpoints.
             if txn.is_some() || follows || start != end {
@@ -646,15 +646,27 @@ impl<'a> CopyPlan<'a> {
         Ok(offset_maps)
     }
 
-    /// A start that is relative to the log applies only to the first run. Later it would skip
-    /// records.
-    fn resolve_ranges(&self, ends: &Watermarks, is_first_run: bool) -> Result<Ranges, ClientError> {
+    /// Returns the selected offsets after the checkpoints. A start that is relative to the log
+    /// applies only to the first run. Later it would skip records.
+    fn resolve_ranges(
+        &self,
+        ends: &Watermarks,
+        checkpoints: &StoredOffsets,
+    ) -> Result<Ranges, ClientError> {
+        let is_first_run = checkpoints.keys().all(|tp| tp.topic != *self.params.from);
         let mut range = self.params.range;
         let is_absolute = matches!(range.from, Some(OffsetExpr::At(_) | OffsetExpr::Time(_)));
         if !is_first_run && !is_absolute {
             range.from = None;
         }
-        self.from.wait(time_range::resolve(self.from.client, range, ends, self.reporter))
+        let resolve = time_range::resolve(self.from.client, range, ends, self.reporter);
+        let mut ranges = self.from.wait(resolve)?;
+        for (tp, range) in &mut ranges {
+            if let Some(at) = checkpoints.get(tp) {
+                *range = range.start.max(at.offset)..range.end.max(at.offset);
+            }
+        }
+        Ok(ranges)
     }
 }
 

@@ -16,9 +16,10 @@ use klog::internal::tools::admin::topic_config::policy_of;
 use klog::internal::tools::copy::Copier;
 use klog::internal::tools::copy::resume::CopyPlan;
 use klog::internal::tools::read::blocking::read_records;
-use klog::internal::tools::read::pipeline::{Map, PipelineError, Worker};
+use klog::internal::tools::read::pipeline::{Map, PipelineError, ProblemKind, Worker};
 use klog::internal::tools::read::snapshot;
 use klog::internal::tools::read::source::Ranges;
+use klog::internal::tools::read::time_range::TimeFilter;
 use klog::internal::tools::{Silent, ToolError, ToolErrorKind};
 
 use super::args::CopyArgs;
@@ -38,8 +39,8 @@ pub struct Deletions {
     keys: HashMap<u64, CopiedKey>,
     /// With `edits_keys`, the hashes of the source keys that this run has copied.
     sources: HashSet<u64>,
-    /// By the hash of a key that the target had, the partition and offset of the record that ends
-    /// its match. An earlier value would replace another writer's, and then be deleted.
+    /// By the hash of another writer's key, the partition and offset of the record that ends its
+    /// match. An earlier value would replace that writer's, and then be deleted.
     superseded: HashMap<u64, (i32, i64)>,
     /// Whether an earlier run has copied some of the keys.
     resumes: bool,
@@ -58,6 +59,8 @@ struct CopiedKey {
 struct StoredKey {
     producer_id: i64,
     is_transactional: bool,
+    /// `None` if the broker has replaced it.
+    timestamp: Option<i64>,
     fingerprint: u64,
 }
 
@@ -95,33 +98,89 @@ impl Deletions {
         plan.spare_overwritten_keys(copier)?;
         let target = clusters.target();
         let context = format!("cannot read the keys that '{}' already has", args.to);
+        let mut foreign = HashSet::new();
         if plan.resumes {
             let tps = target.partitions(&args.to, None)?;
             let all = OffsetRange { from: None, to: None };
             let timeout = args.safety.wait.timeout();
             let ranges = snapshot::ranges(target.endpoint(), &tps, all, timeout, &target.out);
             let stored = ranges.and_then(|ranges| deletions.read_keys(target, ranges));
-            let mut stored = stored.context(context)?;
+            let stored = stored.context(context)?;
             let transactional = stored.values().filter(|key| key.is_transactional);
             let own = plan.own_producers(transactional.map(|key| key.producer_id).collect())?;
-            stored.retain(|_, key| own.contains(&key.producer_id));
-            deletions.keys.extend(stored.into_keys().map(|hash| (hash, CopiedKey::default())));
+            for (hash, key) in stored {
+                if own.contains(&key.producer_id) {
+                    deletions.keys.insert(hash, CopiedKey::default());
+                } else {
+                    foreign.insert(hash);
+                }
+            }
         } else if let Some(existing) = &plan.existing_target
             && is_compacted
             && !plan.has_empty_target
         {
-            let own = deletions.adopt_keys(filter, (&*plan, existing), clusters, args)?;
+            let own;
+            (own, foreign) = deletions.adopt_keys(filter, (&*plan, existing), clusters, args)?;
             plan.adopt_producers(own);
+        }
+        if is_compacted && !foreign.is_empty() {
+            deletions.find_superseded(filter, plan, clusters, &foreign)?;
         }
         Ok(Some(deletions))
     }
 
-    /// Returns whether a selected record must be left out, as if compaction had removed it.
-    pub fn is_superseded(&self, record: &RecordView<'_>) -> bool {
-        let Some(key) = record.key.filter(|_| !self.superseded.is_empty()) else { return false };
-        let end = self.superseded.get(&self.keys.hasher().hash_one(key));
+    /// Returns whether a result of `record` must be left out, as if compaction had removed it.
+    pub fn is_superseded(&self, record: &RecordView<'_>, result: &InputRecord<'_>) -> bool {
+        if self.superseded.is_empty() {
+            return false;
+        }
+        let end = self.key_hash(result).and_then(|hash| self.superseded.get(&hash));
         end.is_some_and(|(partition, offset)| {
             *partition == record.partition && record.offset < *offset
+        })
+    }
+
+    /// Reads the records of this run ahead, for the `foreign` keys that it would write and delete.
+    fn find_superseded(
+        &mut self,
+        filter: &Filter,
+        plan: &CopyPlan<'_>,
+        clusters: &Clusters,
+        foreign: &HashSet<u64>,
+    ) -> Result<(), ToolError> {
+        let source = clusters.source.endpoint();
+        let isolation = source.client.config().consumer.isolation;
+        let times = TimeFilter::bounded(filter.range);
+        let mut worker = filter.pipeline.worker();
+        // The hash of the source key that would have set each of them last.
+        let mut sources = HashMap::new();
+        read_records(source, plan.ranges()?, isolation, &Silent, &mut |fetched, record| {
+            let headers = HeaderView::all(record);
+            let view = RecordView::of(fetched, record, &headers);
+            if !times.contains(view.timestamp) {
+                return Ok(());
+            }
+            // The copy itself reports a failure.
+            let Ok(results) = worker.map(&view) else { return Ok(()) };
+            let source_hash = self.source_hash(&view);
+            for result in &results {
+                if let Some(hash) = self.key_hash(result).filter(|hash| foreign.contains(hash)) {
+                    sources.insert(hash, source_hash);
+                    self.superseded.remove(&hash);
+                }
+            }
+            let is_skipped = worker.problems().iter().any(|it| it.kind == ProblemKind::Skipped);
+            if !results.is_empty() || sources.is_empty() || is_skipped && view.value.is_some() {
+                return Ok(());
+            }
+            for tombstone in self.tombstones(&view).unwrap_or_default() {
+                if let Some(hash) = self.key_hash(&tombstone)
+                    && sources.get(&hash) == Some(&source_hash)
+                {
+                    self.superseded.insert(hash, (view.partition, view.offset));
+                }
+            }
+            Ok(())
         })
     }
 
@@ -145,6 +204,13 @@ impl Deletions {
         if self.keys.is_empty() || record.value.is_some() && !self.is_compacted {
             return Ok(Vec::new());
         }
+        self.tombstones(record)
+    }
+
+    fn tombstones<'r>(
+        &mut self,
+        record: &RecordView<'r>,
+    ) -> Result<Vec<InputRecord<'r>>, PipelineError> {
         let tombstone = RecordView { value: None, ..*record };
         let mut results = self.worker.map(&tombstone)?;
         let is_unmapped = results.is_empty() && !self.worker.problems().is_empty();
@@ -180,34 +246,38 @@ impl Deletions {
 
     /// Returns whether the target has a value that this candidate for `record` must delete.
     pub fn is_due(&self, record: &RecordView<'_>, tombstone: &InputRecord<'_>) -> bool {
-        let hash = tombstone.key.as_deref().map(|key| self.keys.hasher().hash_one(key));
-        hash.and_then(|hash| self.keys.get(&hash)).is_some_and(|copied| {
+        self.key_hash(tombstone).and_then(|hash| self.keys.get(&hash)).is_some_and(|copied| {
             copied.source.is_none_or(|source| source == self.source_hash(record))
                 && copied.deleted_at.is_none_or(|offset| record.offset <= offset)
         })
+    }
+
+    fn key_hash(&self, result: &InputRecord<'_>) -> Option<u64> {
+        result.key.as_deref().map(|key| self.keys.hasher().hash_one(key))
     }
 
     fn source_hash(&self, record: &RecordView<'_>) -> u32 {
         self.keys.hasher().hash_one(record.key) as u32
     }
 
-    /// Takes over the keys of earlier runs that have stored no progress, and returns their producer
-    /// ids. Such a run has written a selected record of the source, and no dropped one. Fails if
-    /// one of its keys is outdated, and no record of this run would delete it.
+    /// Takes over the keys of earlier runs that have stored no progress. Such a run has written a
+    /// selected record of the source, and no dropped one. Fails if one of its keys is outdated, and
+    /// no record of this run would delete it. Returns the producer ids of those runs, and the
+    /// hashes of other writers' keys.
     fn adopt_keys(
         &mut self,
         filter: &Filter,
         (plan, existing): (&CopyPlan<'_>, &TopicInfo),
         clusters: &Clusters,
         args: &CopyArgs,
-    ) -> Result<BTreeSet<i64>, ToolError> {
+    ) -> Result<(BTreeSet<i64>, HashSet<u64>), ToolError> {
         let isolation = Isolation::ReadCommitted;
         let target = clusters.target();
         let read = self.read_keys(target, target.endpoint().stored_ranges(existing, isolation)?);
         let code =
             read.as_ref().err().and_then(ToolError::client_error).and_then(ClientError::code);
         if code == Some(ErrorCode::TopicAuthorizationFailed) {
-            return Ok(BTreeSet::new());
+            return Ok(Default::default());
         }
         let stored = read?;
 
@@ -218,11 +288,16 @@ impl Deletions {
         let mut is_earlier_run = HashMap::new();
         // Whether each key's last record in the source has a selected value, and is past the start.
         let mut last = HashMap::new();
+        // A map may give other results than in an earlier run, whose keys only a replay would
+        // delete. So a key is in doubt if it has the time of a selected record, unless its value is
+        // what the map makes of a dropped one.
+        let has_map = filter.pipeline.map.is_some();
+        let mut in_doubt = HashSet::new();
+        let mut of_dropped = HashSet::new();
         read_records(source, all, isolation, &Silent, &mut |fetched, record| {
             let headers = HeaderView::all(record);
             let view = RecordView::of(fetched, record, &headers);
-            let range = copied.get(fetched.tp());
-            let is_reached = range.is_some_and(|it| record.offset >= it.start);
+            let is_reached = copied.get(fetched.tp()).is_some_and(|it| record.offset >= it.start);
             let mut results = worker.map(&view).unwrap_or_default();
             let is_selected = !results.is_empty();
             if !is_selected && self.edits_keys {
@@ -239,23 +314,30 @@ impl Deletions {
                     *is_earlier_run.entry(key.producer_id).or_insert(true) &= is_selected;
                 }
                 last.insert(hash, (is_selected && value.is_some(), is_reached));
-                // A map may hide an earlier run, whose keys only these values would delete.
-                let has_map = filter.pipeline.map.is_some();
-                if has_map || !range.is_some_and(|it| it.contains(&record.offset)) {
-                    continue;
-                }
-                let tombstone = RecordView { value: None, ..view };
-                if is_selected {
-                    self.superseded.remove(&hash);
-                } else if (view.value.is_none() || worker.problems().is_empty())
-                    && self.worker.map(&tombstone).is_ok_and(|it| !it.is_empty())
-                {
-                    self.superseded.insert(hash, (view.partition, view.offset));
+                if has_map && is_selected {
+                    let is_retimed = timestamp != view.timestamp;
+                    if is_retimed || key.timestamp.is_none_or(|stored| stored == timestamp) {
+                        in_doubt.insert(hash);
+                    }
+                } else if has_map {
+                    for mapped in self.worker.map(&view).unwrap_or_default() {
+                        let timestamp = mapped.timestamp.unwrap_or(view.timestamp);
+                        if key.fingerprint == fingerprint(timestamp, mapped.value.as_deref()) {
+                            of_dropped.insert(hash);
+                        }
+                    }
                 }
             }
             Ok(())
         })?;
 
+        let mut foreign = HashSet::new();
+        for (hash, key) in &stored {
+            let may_be_own = in_doubt.contains(hash) && !of_dropped.contains(hash);
+            if !is_earlier_run.get(&key.producer_id).copied().unwrap_or(may_be_own) {
+                foreign.insert(*hash);
+            }
+        }
         is_earlier_run.retain(|_, is_run| *is_run);
         let own = BTreeSet::from_iter(is_earlier_run.into_keys());
         let mut outdated_count = 0_u64;
@@ -272,7 +354,7 @@ impl Deletions {
             self.keys.insert(hash, CopiedKey::default());
         }
         if outdated_count == 0 || args.safety.allow_loss {
-            return Ok(own);
+            return Ok((own, foreign));
         }
         let message = format!(
             "an earlier copy has left {} in '{}' that the source no longer has with a matching \
@@ -297,10 +379,12 @@ impl Deletions {
             let Some(key) = record.key else { return Ok(()) };
             let hash = self.keys.hasher().hash_one(key);
             let batch = BatchMetadata::of(record);
+            let timestamp = record.timestamp.map_or(-1, |time| time.0);
             let stored = StoredKey {
                 producer_id: batch.producer_id,
                 is_transactional: batch.transactional,
-                fingerprint: fingerprint(record.timestamp.map_or(-1, |time| time.0), record.value),
+                timestamp: (!batch.log_append_time).then_some(timestamp),
+                fingerprint: fingerprint(timestamp, record.value),
             };
             match record.value {
                 Some(_) => keys.insert(hash, stored),

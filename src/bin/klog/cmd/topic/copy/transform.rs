@@ -307,8 +307,8 @@ impl RecordTransform<'_> {
         }
         self.filter.problem_counts.add(problems);
         let mut results = results.map_err(|error| self.filter.tool_error(error))?;
-        if self.deletions.as_ref().is_some_and(|deletions| deletions.is_superseded(record)) {
-            results.clear();
+        if let Some(deletions) = &self.deletions {
+            results.retain(|result| !deletions.is_superseded(record, result));
         }
 
         let mut is_unchanged = self.filter.pipeline.map.is_none() && !results.is_empty();
