@@ -73,6 +73,11 @@ impl RestConfig {
         self.client.security.login
     }
 
+    /// Returns whether callers send bearer tokens instead of passwords.
+    pub(super) fn takes_tokens(&self) -> bool {
+        self.client.security.mechanism == Some(LoginMechanism::OAuthBearer)
+    }
+
     pub(super) fn check(&self, address: SocketAddr) -> Result<(), RestConfigError> {
         if self.client.producer.acks != Acks::All {
             return Err(RestConfigError::WeakAcks);

@@ -95,12 +95,9 @@ impl IntoResponse for RestError {
     fn into_response(self) -> Response {
         let mut response = media::json(media::JSON, &self);
         *response.status_mut() = self.code.status();
-        let extra = match response.status() {
-            StatusCode::UNAUTHORIZED => (header::WWW_AUTHENTICATE, "Basic realm=\"klog rest\""),
-            StatusCode::TOO_MANY_REQUESTS => (header::RETRY_AFTER, "1"),
-            _ => return response,
-        };
-        response.headers_mut().insert(extra.0, HeaderValue::from_static(extra.1));
+        if response.status() == StatusCode::TOO_MANY_REQUESTS {
+            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
+        }
         response
     }
 }

@@ -67,6 +67,16 @@ async fn middleware(State(guard): State<Arc<Guard>>, request: Request, next: Nex
     for (name, value) in &RESPONSE_HEADERS {
         response.headers_mut().insert(name, value.clone());
     }
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let challenge = if guard.proxy.config.takes_tokens() {
+            r#"Bearer realm="klog rest""#
+        } else {
+            r#"Basic realm="klog rest""#
+        };
+        response
+            .headers_mut()
+            .insert(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+    }
     response
 }
 

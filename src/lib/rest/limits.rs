@@ -9,7 +9,7 @@ pub const BUFFERED_BYTES_MAX: usize = 128 << 20;
 /// The records of one request. Each has a result, which may be much larger than the record.
 pub const RECORDS_MAX: usize = 100_000;
 /// The credentials that have connections at one time.
-pub const USERS_MAX: usize = 100;
+pub const LOGINS_MAX: usize = 100;
 /// The topics that have a writer at one time, for all users. Each has a thread.
 pub const WRITERS_MAX: usize = 512;
 /// The v3 produce requests that are streaming at one time.

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::http::{HeaderMap, header};
 use futures_util::FutureExt as _;
@@ -11,9 +11,9 @@ use sha2::{Digest as _, Sha256};
 
 use super::caller::Caller;
 use super::error::{Code, Result};
-use super::limits::USERS_MAX;
+use super::limits::LOGINS_MAX;
 use super::{Proxy, lock};
-use crate::client::{ClientError, LoginMechanism, Password};
+use crate::client::{ClientError, Password};
 use crate::net::http_server::credentials::{Credentials, is_valid_login};
 use crate::net::http_server::session::{Session, SessionState};
 use crate::net::http_server::throttle::Throttle;
@@ -24,8 +24,20 @@ type Digest = [u8; 32];
 pub struct Logins {
     proxy: Arc<Proxy>,
     /// By the digest of the user name and the secret.
-    sessions: Mutex<HashMap<Digest, Arc<Session<Caller>>>>,
+    sessions: Mutex<HashMap<Digest, Login>>,
     throttle: Throttle,
+}
+
+struct Login {
+    session: Arc<Session<Caller>>,
+    used_at: Instant,
+}
+
+impl Login {
+    /// Returns whether only this login and its checking task hold the session, and no request.
+    fn is_idle(&self) -> bool {
+        Arc::strong_count(&self.session) <= 2
+    }
 }
 
 impl SessionState for Caller {
@@ -64,8 +76,7 @@ impl Logins {
     }
 
     fn credentials_in(&self, headers: &HeaderMap) -> Result<Credentials> {
-        let mechanism = self.proxy.config.client.security.mechanism;
-        let takes_tokens = mechanism == Some(LoginMechanism::OAuthBearer);
+        let takes_tokens = self.proxy.config.takes_tokens();
         let is_usable = |given: &Credentials| {
             let user = given.user.as_deref();
             user.is_none() == takes_tokens
@@ -84,7 +95,10 @@ impl Logins {
     }
 
     fn find(&self, key: &Digest) -> Option<Arc<Session<Caller>>> {
-        lock(&self.sessions).get(key).filter(|session| !session.has_ended()).cloned()
+        let mut sessions = lock(&self.sessions);
+        let login = sessions.get_mut(key).filter(|login| !login.session.has_ended())?;
+        login.used_at = Instant::now();
+        Some(Arc::clone(&login.session))
     }
 
     async fn sign_in(
@@ -136,25 +150,40 @@ impl Logins {
 
     fn start(self: &Arc<Self>, key: Digest, caller: Caller) -> Result<Arc<Session<Caller>>> {
         let mut sessions = lock(&self.sessions);
-        sessions.retain(|_, session| !session.has_ended());
-        if let Some(session) = sessions.get(&key) {
-            return Ok(Arc::clone(session));
+        sessions.retain(|_, login| !login.session.has_ended());
+        if let Some(login) = sessions.get(&key) {
+            return Ok(Arc::clone(&login.session));
         }
-        if sessions.len() >= USERS_MAX {
-            let message = format!("{USERS_MAX} users are active, which is the limit");
-            return Err(Code::TOO_MANY.with(message));
+        if sessions.len() >= LOGINS_MAX {
+            evict_one(&mut sessions)?;
         }
         let session = Arc::new(Session::new(caller));
-        sessions.insert(key, Arc::clone(&session));
+        let checked = Arc::clone(&session);
+        sessions.insert(key, Login { session: Arc::clone(&session), used_at: Instant::now() });
         drop(sessions);
 
         let logins = Arc::clone(self);
-        let checked = Arc::clone(&session);
         tokio::spawn(async move {
-            checked.check_while_used().await;
-            checked.end();
-            lock(&logins.sessions).retain(|_, session| !session.has_ended());
+            tokio::select! {
+                () = checked.check_while_used() => checked.end(),
+                () = checked.ended() => (),
+            }
+            lock(&logins.sessions).retain(|_, login| !login.session.has_ended());
         });
         Ok(session)
     }
+}
+
+/// Ends the login that has been idle longest. Its caller notices nothing, because the next request
+/// signs in again. Otherwise a script that gets a token for each request would lock others out.
+fn evict_one(sessions: &mut HashMap<Digest, Login>) -> Result<()> {
+    let idle = sessions.iter().filter(|(_, login)| login.is_idle());
+    let oldest = idle.min_by_key(|(_, login)| login.used_at).map(|(key, _)| *key);
+    let Some(login) = oldest.and_then(|key| sessions.remove(&key)) else {
+        return Err(Code::TOO_MANY.with(format!(
+            "requests of {LOGINS_MAX} users or tokens are in progress, which is the limit"
+        )));
+    };
+    login.session.end();
+    Ok(())
 }

@@ -8,7 +8,7 @@ use super::Rest;
 use crate::support::cli::ok_words;
 use crate::support::sandbox::{CommandOutput, Sandbox, up_from};
 use crate::support::system::output_within;
-use crate::support::{Node, TEST_TIMEOUT, tls, until};
+use crate::support::{Node, TEST_TIMEOUT, oauth, tls, until};
 
 const SECURED: &str = "
 sasl: SCRAM-SHA-256
@@ -92,6 +92,29 @@ fn each_request_has_the_rights_of_its_kafka_user() {
     until("the deleted user is rejected", TEST_TIMEOUT, || {
         (rest.send("GET /topics", &[&alice], "").status == 401).then_some(())
     });
+}
+
+#[test]
+fn a_new_token_for_each_request_locks_nobody_out() {
+    let (node, _keys) = oauth::broker_with_file(&[]);
+    let sasl = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=OAUTHBEARER";
+    let rest = Rest::start(&Sandbox::new(), &format!("-b {} {sasl}", node.address()));
+    let bearer = |id: usize| {
+        let claims = json!({ "sub": "alice", "exp": oauth::now() + 3600, "jti": id });
+        format!("Authorization: Bearer {}", oauth::token_with(&claims))
+    };
+    let anonymous = rest.send("GET /topics", &[], "");
+    assert!(anonymous.head.contains("www-authenticate: Bearer"), "{anonymous:?}");
+
+    let first = bearer(0);
+    rest.send("POST /consumers/g", &[&first], r#"{"name":"i"}"#).ok();
+    for id in 1..=105 {
+        rest.send("GET /topics", &[&bearer(id)], "").ok();
+    }
+
+    let subscription = "GET /consumers/g/instances/i/subscription";
+    rest.send(subscription, &[&first], "").ok();
+    rest.send(subscription, &[&bearer(106)], "").assert_error(40403, "token that created it");
 }
 
 #[test]

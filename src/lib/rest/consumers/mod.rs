@@ -177,7 +177,13 @@ impl FromRequestParts<Instances> for Target {
         let caller = parts.extensions.get::<Arc<Caller>>().cloned();
         let caller = caller.ok_or_else(|| Code::INTERNAL.with("the request has no caller"))?;
         let key = InstanceKey { user: caller.user.clone(), group, name };
-        let calls = lock(instances).get(&key).cloned().ok_or_else(unknown_instance)?;
+        let Some(calls) = lock(instances).get(&key).cloned() else {
+            let mut error = unknown_instance();
+            if caller.proxy.config.takes_tokens() {
+                error.message += "; it is visible only with the token that created it";
+            }
+            return Err(error);
+        };
         Ok(Target { caller, calls })
     }
 }
