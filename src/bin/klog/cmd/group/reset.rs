@@ -76,8 +76,8 @@ pub fn command() -> Subcommand {
              Without -t, the targets earliest, latest, N and @TIME apply to every partition of \
              the topics in which the group has committed offsets. For a group used by 'klog \
              mirror' or 'klog topic copy', they apply only to partitions with a committed offset. \
-             A streams group keeps its offsets in repartition topics, unless the target is \
-             latest, current, a file or a group.",
+             A Kafka Streams application keeps its offsets in repartition topics, unless the \
+             target is latest, current, a file or a group.",
         )
         .examples(&[
             ("klog group reset billing --to earliest --dry-run", "Preview a reset to the start"),
