@@ -30,6 +30,7 @@ mod pattern;
 mod prefilter;
 mod relax;
 mod rows;
+mod secrets;
 mod stack;
 mod strings;
 mod syntax;

@@ -21,7 +21,7 @@ use self::search::visit_at;
 pub(super) use self::search::{Finding, Miss};
 use super::expect::Expectation;
 use super::input::JqInput;
-use super::masks::is_apart_from_key;
+use super::secrets::is_apart_from_key;
 use super::syntax;
 use super::usage::{Action, Form, Mention, Step, Usage};
 use crate::schema::Declaration;
