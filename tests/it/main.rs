@@ -14,6 +14,8 @@ mod registry;
 mod rest;
 mod security;
 mod storage;
+// Some helpers serve only the tests that need Linux.
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), allow(dead_code))]
 #[path = "../support/mod.rs"]
 mod support;
 mod wire;

@@ -1,6 +1,4 @@
 //! The kit: everything that tests share. CONTRIBUTING.md says what to use when.
-// Some helpers serve only the tests that need Linux.
-#![cfg_attr(any(not(target_os = "linux"), feature = "portable"), allow(dead_code))]
 
 pub mod allocator;
 pub mod assignment;
