@@ -94,6 +94,26 @@ fn a_small_number_in_the_key_can_be_skipped_only_if_another_record_differs() {
 }
 
 #[test]
+fn a_tombstone_does_not_pass_a_key_that_other_records_show_to_be_the_hashed_field() {
+    let node = Node::start();
+    ok_words(&node, "topic create users orders -p 1", "");
+    ok_words(&node, "produce users -K = -Z", "1234567=\n7=\n8={\"id\":8,\"mail\":\"ann\"}\n");
+    ok_words(&node, "produce orders -K = -Z", "7=\n7={\"id\":7}\n8={\"id\":3}\n");
+    let mask = r#".value.id|=hmac("k")"#;
+    for flags in ["-J --map", "-J --on-error skip --map", "-J -o 1 --map", "--jq"] {
+        let refused = run_words(&node, &format!("consume users -c 1 {flags} {mask}"), "");
+        assert_eq!(refused.assert_failure(1, &["in the key"]).stdout, "", "{flags}");
+    }
+
+    let first_key = |topic: &str, map: &str| {
+        ok_words(&node, &format!("consume {topic} -c 1 -f %k --map {map}"), "")
+    };
+    assert_eq!(first_key("orders", mask), "7");
+    assert_eq!(first_key("users", r#"del(.value.id)|.value.mail|=hmac("k")"#), "1234567");
+    assert_eq!(first_key("users", &format!(r#".key|=hmac("k")|{mask}"#)).len(), 64);
+}
+
+#[test]
 fn a_group_with_progress_trusts_only_the_masks_that_it_has_found() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1", "");

@@ -12,15 +12,15 @@ pub(super) const SECRET_BYTES_MIN: usize = 3;
 pub(super) const EMBEDDED_BYTES_MIN: usize = 6;
 const PSEUDONYM_BYTES: usize = 64;
 
-/// Returns whether the record has a key and the values, and the key shows none of them.
-pub(super) fn is_apart_from_key(values: &[Value<'_>], input: &JqInput<'_>) -> bool {
-    let Some(bytes) = input.record().key else { return false };
+/// Returns whether the record's key shows one of the values, or `None` without a key or a value.
+pub(super) fn is_in_key(values: &[Value<'_>], input: &JqInput<'_>) -> Option<bool> {
+    let bytes = input.record().key?;
     let key = [input.unguarded().member("key").unwrap_or_default()];
-    let is_in_key = |secret: &str| {
+    let is_shown = |secret: &str| {
         reveals(bytes, secret, true)
             || any_scalar(&key, &|part| reveals(part.as_bytes(), secret, true))
     };
-    any_scalar(values, &|text| !text.is_empty()) && !any_scalar(values, &is_in_key)
+    any_scalar(values, &|text| !text.is_empty()).then(|| any_scalar(values, &is_shown))
 }
 
 /// Returns whether the text of a string or a number within the values passes the test.

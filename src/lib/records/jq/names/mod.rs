@@ -21,7 +21,7 @@ use self::search::visit_at;
 pub(super) use self::search::{Finding, Miss};
 use super::expect::Expectation;
 use super::input::JqInput;
-use super::secrets::is_apart_from_key;
+use super::secrets::is_in_key;
 use super::syntax;
 use super::usage::{Action, Form, Mention, Step, Usage};
 use crate::schema::Declaration;
@@ -56,6 +56,8 @@ pub(super) struct Name {
     earlier_topics: TopicSet,
     /// The topics in which a record has had it with a value that is not in its key.
     topics_with_other_key: TopicSet,
+    /// The topics in which a record has had it with a value that is in its key.
+    topics_with_same_key: TopicSet,
     /// The paths of the similar fields that a record has had together with it, and whether their
     /// text has always been another.
     distinct: Mutex<BTreeMap<String, bool>>,
@@ -231,6 +233,7 @@ impl Name {
             topics: TopicSet::default(),
             earlier_topics: TopicSet::default(),
             topics_with_other_key: TopicSet::default(),
+            topics_with_same_key: TopicSet::default(),
             distinct: Mutex::default(),
         }
     }
@@ -326,12 +329,24 @@ impl Name {
         is_had || self.topics.contains(topic)
     }
 
-    /// Notes whether the record shows that the field is no copy of the key.
+    /// Notes whether the record has the field in its key.
     pub fn compare_with_key(&self, input: &JqInput<'_>, finding: &Finding<'_>) {
         let topic = input.record().topic;
-        if !self.differs_from_key(topic) && is_apart_from_key(&finding.values, input) {
-            self.topics_with_other_key.insert(topic);
+        if self.differs_from_key(topic) {
+            return;
         }
+        match is_in_key(&finding.values, input) {
+            Some(true) => self.topics_with_same_key.insert(topic),
+            Some(false) => self.topics_with_other_key.insert(topic),
+            None => (),
+        }
+    }
+
+    /// Returns whether `hmac` gets the field, and all compared records have had it in their keys.
+    pub fn is_hashed_key(&self, topic: &str) -> bool {
+        self.mention.is_hashed
+            && self.topics_with_same_key.contains(topic)
+            && !self.differs_from_key(topic)
     }
 
     /// Returns whether a record of the topic has shown that the field is no copy of the key.

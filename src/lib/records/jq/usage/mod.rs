@@ -61,6 +61,8 @@ pub(super) struct Mention {
     pub is_optional: bool,
     /// False if the expression has reshaped the parent, which is then "anywhere in the record".
     pub is_exact: bool,
+    /// Whether `hmac` gets it.
+    pub is_hashed: bool,
 }
 
 /// How an expression spells a name.

@@ -487,14 +487,15 @@ impl<'t> Walk<'t> {
             name: name.to_owned(),
             form,
             action,
+            is_hashed: false,
             is_optional,
             is_exact: parent.is_exact,
         });
     }
 
     /// Marks the names at which `target` ends as masked. Its own mentions begin at `start`. Returns
-    /// whether it has such a name.
-    pub fn mask(&mut self, target: &Flow, start: usize) -> bool {
+    /// the indexes of their mentions.
+    pub fn mask(&mut self, target: &Flow, start: usize) -> Vec<usize> {
         let mentions = &mut self.usage.mentions;
         // No place leads to a name that a condition chooses, or to one in a reshaped value.
         let has_no_place =
@@ -509,12 +510,16 @@ impl<'t> Walk<'t> {
         for at in &masked {
             mentions[*at].action = Action::Masked;
         }
-        !masked.is_empty()
+        masked
     }
 
     /// Masks `input` if `hmac` has been called on it since `open_count` calls were open.
     fn mask_if_hashed(&mut self, input: &Flow, start: usize, open_count: usize) {
-        if self.open_hashes_count > open_count && self.mask(input, start) {
+        if self.open_hashes_count <= open_count {
+            return;
+        }
+        for at in self.mask(input, start) {
+            self.usage.mentions[at].is_hashed = true;
             self.open_hashes_count = open_count;
         }
     }
