@@ -227,6 +227,27 @@ fn resumed_append_does_not_replace_a_key_with_a_value_that_it_would_delete() {
 }
 
 #[test]
+fn append_stops_if_compaction_has_removed_all_that_an_earlier_run_copied() {
+    let node = Node::start();
+    ok_words(&node, "topic create t own foreign -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce own -K =", "other=1\n");
+    ok_words(&node, "produce foreign -K =", "a=9\nother=9\n");
+    ok_words(&node, "produce t -K =", "a=1\nb=1\n");
+    let copy = |target: &str| format!("topic copy t {target} --where .value==1 --append");
+    ok_words(&node, &copy("own"), "");
+    ok_words(&node, "produce t -K = -Z", "a=2\nb=\n");
+    // The source is then as after compaction.
+    ok_words(&node, "topic config set t cleanup.policy=compact,delete retention.ms=-1 -y", "");
+    ok_words(&node, "topic trim t -o 2 -y", "");
+
+    run_words(&node, &copy("own"), "").assert_failure(1, &["2 keys", "--txn", "--allow-loss"]);
+    ok_words(&node, &copy("own --allow-loss"), "");
+    // This writer has a key that the source lacks, so it is no copy.
+    ok_words(&node, &copy("foreign"), "");
+    assert_eq!(ok_words(&node, "consume foreign -e -K = -Z", ""), "a=9\nother=9\n");
+}
+
+#[test]
 fn mapped_append_deletes_only_the_keys_that_may_be_its_own() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");

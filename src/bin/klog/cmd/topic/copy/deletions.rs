@@ -294,9 +294,16 @@ impl Deletions {
         let has_map = filter.pipeline.map.is_some();
         let mut in_doubt = HashSet::new();
         let mut of_dropped = HashSet::new();
+        // The latest timestamp of a record that follows removed ones.
+        let mut removed_until = None;
+        let mut next_offsets = HashMap::new();
         read_records(source, all, isolation, &Silent, &mut |fetched, record| {
             let headers = HeaderView::all(record);
             let view = RecordView::of(fetched, record, &headers);
+            let expected_offset = next_offsets.insert(view.partition, view.offset + 1).unwrap_or(0);
+            if view.offset > expected_offset {
+                removed_until = removed_until.max(Some(view.timestamp));
+            }
             let is_reached = copied.get(fetched.tp()).is_some_and(|it| record.offset >= it.start);
             let mut results = worker.map(&view).unwrap_or_default();
             let is_selected = !results.is_empty();
@@ -337,6 +344,18 @@ impl Deletions {
             if !is_earlier_run.get(&key.producer_id).copied().unwrap_or(may_be_own) {
                 foreign.insert(*hash);
             }
+        }
+        if let Some(until) = removed_until
+            && !args.safety.allow_loss
+        {
+            let unexplained =
+                stored.iter().filter(|(_, key)| !is_earlier_run.contains_key(&key.producer_id));
+            let keys = unexplained.map(|(hash, key)| {
+                let may_be_removed = key.timestamp.is_none_or(|timestamp| timestamp <= until);
+                let in_source = last.get(hash).filter(|_| may_be_removed);
+                (key.producer_id, in_source.map(|(is_selected, _)| *is_selected))
+            });
+            check_unknown_writers(keys, &args.to)?;
         }
         is_earlier_run.retain(|_, is_run| *is_run);
         let own = BTreeSet::from_iter(is_earlier_run.into_keys());
@@ -394,6 +413,32 @@ impl Deletions {
         })?;
         Ok(keys)
     }
+}
+
+/// Fails if a writer may be an earlier run, all of whose records compaction has removed from the
+/// source. Each key comes with its writer, and with whether the source's last record of it is
+/// selected. `None` means that no removed record can explain the key, so its writer is another one.
+fn check_unknown_writers(
+    keys: impl Iterator<Item = (i64, Option<bool>)>,
+    target: &str,
+) -> Result<(), ToolError> {
+    let mut dropped_counts: HashMap<i64, Option<u64>> = HashMap::new();
+    for (producer_id, is_selected) in keys {
+        let count = dropped_counts.entry(producer_id).or_insert(Some(0));
+        *count = count.zip(is_selected).map(|(count, is_selected)| count + u64::from(!is_selected));
+    }
+    let doubtful_count: u64 = dropped_counts.into_values().flatten().sum();
+    if doubtful_count == 0 {
+        return Ok(());
+    }
+    let message = format!(
+        "'{target}' has {} that the source no longer has with a matching value; compaction may \
+         have removed the records that would show whether an earlier copy is their writer",
+        count_of(doubtful_count, "key")
+    );
+    let hint = "copy into a new topic, with --txn so that later runs resume, or keep those keys \
+         with --allow-loss";
+    Err(ToolError { kind: ToolErrorKind::LossyTarget, message, hint: Some(hint.to_owned()) })
 }
 
 /// Hashes what a copy keeps of a record. It may replace a schema id.
