@@ -22,7 +22,7 @@ const PLANTED: &[(PlantedBug, Invariant, u64)] = &[
     (PlantedBug::HandoverMissed, Invariant::Containment, 7 << 32 | 174),
     (PlantedBug::ExtraFetchAfterIsrChange, Invariant::Containment, 4 << 32 | 214),
     (PlantedBug::GroupLogNotReplayed, Invariant::GroupOwnership, 4 << 32 | 75),
-    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 5 << 32 | 86),
+    (PlantedBug::OneMarkerEnough, Invariant::Atomicity, 60),
     (PlantedBug::CommitConfirmedEarly, Invariant::CommittedState, 0),
     (PlantedBug::UncommittedLogServed, Invariant::Atomicity, 39 << 32 | 67),
     (PlantedBug::TrimNotStored, Invariant::Trim, 2 << 32 | 52),
