@@ -243,11 +243,11 @@ for (const label of ['none', 'gzip', 'snappy', 'lz4', 'zstd']) {
   check('platformatic', `produce/consume ${label}: keys, nulls, headers, bytes equal`, async () => {
     const { Producer } = await platformatic()
     const t = await plTopic(1)
-    const p = new Producer({ ...base(), acks: -1, ...(label === 'none' ? {} : { compression: label }) })
+    const p = new Producer({ ...base(), ...(label === 'none' ? {} : { compression: label }) })
     const recs = records(120)
     try {
       for (let i = 0; i < recs.length; i += 40) {
-        const r = await p.send({ messages: recs.slice(i, i + 40).map(x => ({ topic: t, partition: 0, key: x.key ?? undefined, value: x.value ?? undefined, headers: new Map(Object.entries(x.headers).map(([k, v]) => [Buffer.from(k), v])) })) })
+        const r = await p.send({ acks: -1, messages: recs.slice(i, i + 40).map(x => ({ topic: t, partition: 0, key: x.key ?? undefined, value: x.value ?? undefined, headers: new Map(Object.entries(x.headers).map(([k, v]) => [Buffer.from(k), v])) })) })
         deq(Number(r.offsets[0].offset), i)
       }
     } finally { await p.close() }
@@ -266,8 +266,9 @@ check('platformatic', 'admin: topics, configs, offsets, delete records, partitio
   const a = new Admin(base())
   try {
     yes((await a.listTopics()).includes(t))
-    const p = new Producer({ ...base(), acks: -1 })
-    await p.send({ messages: Array.from({ length: 30 }, (_, i) => ({ topic: t, partition: 0, value: Buffer.from('v' + i) })) })
+    const p = new Producer(base())
+    // This client ignores the constructor's `acks`. With its default of 1, the high watermark may still be 0 below.
+    await p.send({ acks: -1, messages: Array.from({ length: 30 }, (_, i) => ({ topic: t, partition: 0, value: Buffer.from('v' + i) })) })
     await p.close()
     const at = async ts => Number((await a.listOffsets({ topics: [{ name: t, partitions: [{ partitionIndex: 0, timestamp: ts }] }] }))[0].partitions[0].offset)
     deq([await at(-2n), await at(-1n)], [0, 30])
