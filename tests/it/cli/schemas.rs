@@ -192,6 +192,33 @@ fn unreachable_registry_stops_only_the_producers_of_encoded_topics() {
     assert_eq!(ok_words(&node, "consume plain -e", ""), record.repeat(2));
 }
 
+#[test]
+fn failed_registry_keeps_plain_json_out_of_an_empty_topic() {
+    let (node, url) = node_with_registry();
+    let record = "{\"debit\":1}\n";
+    for (name, registry) in [("down", broken_registry()), ("invalid", "ftp://127.0.0.1".to_owned())]
+    {
+        let produce = |rest: &str| format!("produce {name}-{rest} --registry {registry}");
+        ok_words(&node, &format!("topic create {name}-old"), "");
+        for (rest, input) in [("old", record), ("new", record), ("csv --input csv", "debit\n1\n")] {
+            run_words(&node, &produce(rest), input)
+                .assert_failure(1, &["whether to encode the values", "--value-schema raw"]);
+        }
+        run_words(&node, &produce("old -K = --value-schema raw"), "{\"id\":1}=1\n")
+            .assert_failure(1, &["whether to encode the keys", "--key-schema raw"]);
+
+        // Nothing was written, so the subject still applies.
+        register_field(&node, &url, &format!("{name}-old-value"), "debit");
+        ok_words(&node, &format!("produce {name}-old --registry {url}"), record);
+        assert_eq!(ok_words(&node, &format!("consume {name}-old -e -f %S"), ""), "6");
+
+        ok_words(&node, &produce("text"), "a line\n");
+        ok_words(&node, &produce("raw --value-schema raw"), record);
+        ok_words(&node, &produce("raw"), record);
+        assert_eq!(ok_words(&node, &format!("consume {name}-raw -e"), ""), record.repeat(2));
+    }
+}
+
 /// The line is as the first release with fingerprints wrote it. Never change it.
 #[test]
 fn dump_is_not_restored_where_its_id_is_another_schema() {

@@ -222,12 +222,14 @@ fn target_rules<'a>(options: &Options, session: &Session, ctx: &Context) -> Targ
     let mut quiet = ctx.quiet();
     let required = required_properties(options).into_iter();
     quiet.connection.property.splice(..0, required.map(|(key, value)| format!("{key}={value}")));
-    // A run without schema flags must work even if the registry's config is invalid.
-    let registry = registry::find(&quiet, options.registry.as_deref());
-    let registry = registry.unwrap_or_else(|error| {
-        ctx.out.warn(format!("cannot look for the topic's subjects: {error:#}"));
-        None
-    });
+    // An invalid config of the registry must not stop the producers of topics that do not use it.
+    let (registry, registry_error) = match registry::find(&quiet, options.registry.as_deref()) {
+        Ok(registry) => (registry, None),
+        Err(error) => {
+            ctx.out.warn(format!("cannot look for the topic's subjects: {error:#}"));
+            (None, Some(format!("{error:#}")))
+        }
+    };
     let is_dump = matches!(options.framing, Framing::JsonLines);
     let mut fingerprints = None;
     if is_dump && !options.allows_loss {
@@ -246,6 +248,7 @@ fn target_rules<'a>(options: &Options, session: &Session, ctx: &Context) -> Targ
         subjects: registry
             .filter(|_| !is_dump)
             .map(|registry| Subjects { registry, scalars: options.scalars() }),
+        registry_error: registry_error.filter(|_| !is_dump),
         ..TargetRules::default()
     }
 }

@@ -91,6 +91,8 @@ pub struct TargetRules<'a> {
     pub unspecified_schemas: [bool; 2],
     /// Set if [`Target::encode`] is to apply the topic's subjects to those parts.
     pub subjects: Option<Subjects>,
+    /// Why there are no `subjects`, if the registry's config is invalid.
+    pub registry_error: Option<String>,
 }
 
 /// Where a record comes from.
@@ -260,9 +262,7 @@ impl<'a> Target<'a> {
         origin: Origin<'_>,
     ) -> Result<(), ToolError> {
         if self.checks_plain && record.value.is_some() {
-            if !self.topic.is_new {
-                subjects::check_plain(&self.topic, &self.rules, record)?;
-            }
+            subjects::check_plain(&self.topic, &self.rules, self.encoder.as_ref(), record)?;
             self.checks_plain = false;
         }
         if let Some(time) = record.timestamp {

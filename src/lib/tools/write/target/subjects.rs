@@ -53,6 +53,8 @@ enum Lookup {
     Found(Serializer),
     /// The part is written as it is.
     Plain,
+    /// Like `Plain`, because the registry has failed with this message. See [`check_plain`].
+    Failed(String),
 }
 
 impl SubjectEncoder {
@@ -85,7 +87,7 @@ impl SubjectEncoder {
             (RecordPart::Value, &mut record.value, value_buffer),
         ] {
             let Some(plain) = *bytes else { continue };
-            if matches!(self.lookups[part as usize], Lookup::Plain)
+            if matches!(self.lookups[part as usize], Lookup::Plain | Lookup::Failed(_))
                 || names_schema(plain, record.headers, part)
             {
                 continue;
@@ -106,7 +108,7 @@ impl SubjectEncoder {
     pub fn known(&self) -> KnownSubjects {
         let of = |part: RecordPart| match &self.lookups[part as usize] {
             Lookup::Found(serializer) => Some((serializer.clone(), self.scalars(part))),
-            Lookup::NotStarted | Lookup::Started(_) | Lookup::Plain => None,
+            Lookup::NotStarted | Lookup::Started(_) | Lookup::Plain | Lookup::Failed(_) => None,
         };
         KnownSubjects([of(RecordPart::Key), of(RecordPart::Value)])
     }
@@ -128,8 +130,7 @@ impl SubjectEncoder {
         let lookup = &mut self.lookups[part as usize];
         if matches!(lookup, Lookup::NotStarted | Lookup::Started(_)) {
             let started = std::mem::replace(lookup, Lookup::NotStarted);
-            let found = resolve(started, &self.subjects.registry, topic, part)?;
-            *lookup = found.map_or(Lookup::Plain, Lookup::Found);
+            *lookup = resolve(started, &self.subjects.registry, topic, part)?;
         }
         Ok(if let Lookup::Found(serializer) = lookup { Some(serializer) } else { None })
     }
@@ -173,7 +174,7 @@ fn resolve(
     registry: &RegistryClient,
     topic: &Topic<'_>,
     part: RecordPart,
-) -> Result<Option<Serializer>, ToolError> {
+) -> Result<Lookup, ToolError> {
     let subject = part.subject_in(registry, topic.name.as_str());
     let unusable = |error: &dyn std::fmt::Display| {
         let message = format!("cannot encode {part}s with subject '{subject}': {error}");
@@ -181,11 +182,11 @@ fn resolve(
     };
     let found = match lookup {
         Lookup::Started(thread) => thread.join().ok(),
-        Lookup::NotStarted | Lookup::Found(_) | Lookup::Plain => None,
+        Lookup::NotStarted | Lookup::Found(_) | Lookup::Plain | Lookup::Failed(_) => None,
     };
     let version = found.unwrap_or_else(|| latest(registry, &subject));
     if version.as_ref().is_err_and(RegistryError::is_not_found) {
-        return Ok(None);
+        return Ok(Lookup::Plain);
     }
     let recent =
         topic.endpoint.wait(RecentParts::read(topic.endpoint.client, &topic.name, part))?;
@@ -193,7 +194,7 @@ fn resolve(
     let uses_registry =
         |recent: &RecentParts| recent.have_ids() && recent.are_from_glue() == registry.is_glue();
     if recent.as_ref().is_some_and(|recent| recent.count > 0 && !uses_registry(recent)) {
-        return Ok(None);
+        return Ok(Lookup::Plain);
     }
     let (version, recent) = match (version, recent) {
         (Ok(version), Some(recent)) => (version, recent),
@@ -207,9 +208,9 @@ fn resolve(
         (Err(error), _) => {
             if part == RecordPart::Value {
                 let warning = format!("cannot tell whether subject '{subject}' exists: {error}");
-                topic.reporter.warn(&format!("{warning}; writing values as they are"));
+                topic.reporter.warn(&warning);
             }
-            return Ok(None);
+            return Ok(Lookup::Failed(error.to_string()));
         }
     };
 
@@ -224,14 +225,18 @@ fn resolve(
     let serializer = Serializer::registered(registry, &selector, Some(&subject));
     let serializer = serializer.map_err(|error| unusable(&error))?;
     topic.reporter.info(&format!("encoding {part}s with subject '{subject}'"));
-    Ok(Some(serializer))
+    Ok(Lookup::Found(serializer))
 }
 
 /// Fails if a part of the record is plain JSON, and the topic's last records have schema ids.
+///
+/// Also fails for an empty topic whose registry has failed. If it has a subject, these records would
+/// break its consumers, and make later runs write plain JSON too.
 #[cold]
 pub(super) fn check_plain(
     topic: &Topic<'_>,
     rules: &TargetRules<'_>,
+    encoder: Option<&SubjectEncoder>,
     record: &NewRecord<'_>,
 ) -> Result<(), ToolError> {
     for (part, bytes) in [(RecordPart::Value, record.value), (RecordPart::Key, record.key)] {
@@ -245,9 +250,24 @@ pub(super) fn check_plain(
         let recent_in = |endpoint: Endpoint<'_>, name: &TopicName| {
             let read = RecentParts::read(endpoint.client, name, part);
             let read = endpoint.wait(async { tokio::time::timeout(CHECK_TIMEOUT, read).await });
-            read.ok().and_then(Result::ok).flatten().unwrap_or_default()
+            read.ok().and_then(Result::ok).flatten()
         };
-        let recent = recent_in(topic.endpoint, &topic.name);
+        let recent = if topic.is_new {
+            Some(RecentParts::default())
+        } else {
+            recent_in(topic.endpoint, &topic.name)
+        };
+        let Some(recent) = recent else { continue };
+        let registry_error = match encoder.map(|encoder| &encoder.lookups[part as usize]) {
+            Some(Lookup::Failed(error)) => Some(error),
+            Some(_) | None => rules.registry_error.as_ref(),
+        };
+        if let (0, Some(error)) = (recent.count, registry_error) {
+            let name = &topic.name;
+            let message = format!("cannot tell whether to encode the {part}s of '{name}': {error}");
+            let hint = format!("try again when the registry works; {}", raw(part));
+            return Err(ToolError::new(ToolErrorKind::Undecodable, message).hint(hint));
+        }
         // Other binary data may start with 0 too, but no registry has millions of ids.
         let is_binary =
             matches!(&recent.with_id, Some((bytes, None)) if !bytes.starts_with(&[0, 0]));
@@ -256,7 +276,7 @@ pub(super) fn check_plain(
         }
         // The copy of a topic that has both kinds of records has both too.
         if let Some((from, source)) = &rules.source
-            && recent_in(*from, source).with_id.is_some()
+            && recent_in(*from, source).is_some_and(|recent| recent.with_id.is_some())
         {
             continue;
         }
