@@ -248,6 +248,16 @@ fn append_stops_if_compaction_has_removed_all_that_an_earlier_run_copied() {
 }
 
 #[test]
+fn append_does_not_take_transaction_markers_for_compacted_records() {
+    let node = Node::start();
+    ok_words(&node, "topic create t c -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce c -K =", "a=9\n");
+    ok_words(&node, "produce t -K = --txn id --txn-every 1", "a=2\nb=1\n");
+    ok_words(&node, "topic copy t c --where .value==1 --append", "");
+    assert_eq!(ok_words(&node, "consume c -e -K = -Z", ""), "a=9\nb=1\n");
+}
+
+#[test]
 fn mapped_append_deletes_only_the_keys_that_may_be_its_own() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");

@@ -15,7 +15,7 @@ pub mod pipeline {
 }
 
 pub mod blocking {
-    pub use crate::tools::read::blocking::read_records;
+    pub use crate::tools::read::blocking::{for_each_before, read_fetches, read_records};
 }
 
 pub mod count {

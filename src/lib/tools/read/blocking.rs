@@ -17,11 +17,24 @@ pub fn read_records(
     reporter: &dyn Reporter,
     visit: &mut RecordVisitor<'_>,
 ) -> Result<(), ToolError> {
+    read_fetches(endpoint, ranges, isolation, reporter, &mut |fetched, end| {
+        for_each_before(fetched, end, |record| visit(fetched, record))
+    })
+}
+
+/// Like [`read_records`], but visits each fetch and the end of its range, even if it has no records.
+pub fn read_fetches(
+    endpoint: Endpoint<'_>,
+    ranges: Ranges,
+    isolation: Isolation,
+    reporter: &dyn Reporter,
+    visit: &mut dyn FnMut(&Fetched, Offset) -> Result<(), ToolError>,
+) -> Result<(), ToolError> {
     let consumer = endpoint.enter(|| Consumer::with_isolation(endpoint.client, isolation));
     let mut source = Source::new(consumer, reporter);
     endpoint.wait(source.read(ranges))?;
     while let Some((fetched, end)) = endpoint.wait(source.next_existing())? {
-        for_each_before(&fetched, end, |record| visit(&fetched, record))?;
+        visit(&fetched, end)?;
     }
     Ok(())
 }

@@ -8,14 +8,14 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use anyhow::Context as _;
-use klog::client::{ClientError, ErrorCode, Isolation, TopicInfo};
+use klog::client::{ClientError, ConsumerRecord, ErrorCode, Fetched, Isolation, TopicInfo};
 use klog::internal::records::offset_expr::OffsetRange;
 use klog::internal::records::record::{BatchMetadata, HeaderView, InputRecord, RecordView};
 use klog::internal::registry::serdes::RecordPart;
 use klog::internal::tools::admin::topic_config::policy_of;
 use klog::internal::tools::copy::Copier;
 use klog::internal::tools::copy::resume::CopyPlan;
-use klog::internal::tools::read::blocking::read_records;
+use klog::internal::tools::read::blocking::{for_each_before, read_fetches, read_records};
 use klog::internal::tools::read::pipeline::{Map, PipelineError, ProblemKind, Worker};
 use klog::internal::tools::read::snapshot;
 use klog::internal::tools::read::source::Ranges;
@@ -297,11 +297,11 @@ impl Deletions {
         // The latest timestamp of a record that follows removed ones.
         let mut removed_until = None;
         let mut next_offsets = HashMap::new();
-        read_records(source, all, isolation, &Silent, &mut |fetched, record| {
+        let mut visit = |fetched: &Fetched, record: &ConsumerRecord<'_>, has_removed: bool| {
             let headers = HeaderView::all(record);
             let view = RecordView::of(fetched, record, &headers);
             let expected_offset = next_offsets.insert(view.partition, view.offset + 1).unwrap_or(0);
-            if view.offset > expected_offset {
+            if has_removed && view.offset > expected_offset {
                 removed_until = removed_until.max(Some(view.timestamp));
             }
             let is_reached = copied.get(fetched.tp()).is_some_and(|it| record.offset >= it.start);
@@ -336,6 +336,14 @@ impl Deletions {
                 }
             }
             Ok(())
+        };
+        // Markers and aborted records leave gaps too, so only the batches prove a removal.
+        let mut have_removed = HashMap::new();
+        read_fetches(source, all, isolation, &Silent, &mut |fetched, end| {
+            let is_trimmed = fetched.from_offset().get() > 0;
+            let has_removed = have_removed.entry(fetched.tp().partition).or_insert(is_trimmed);
+            *has_removed |= fetched.has_removed_before(end);
+            for_each_before(fetched, end, |record| visit(fetched, record, *has_removed))
         })?;
 
         let mut foreign = HashSet::new();
