@@ -75,9 +75,21 @@ fn key_row(key: &Key) -> String {
     row(&[code(key.name), description(key), valid_values(key), default_value(key), last])
 }
 
+/// What klog does without these keys, which differs from the default in their table.
+const UNSET_MEANS: [(&str, &str); 6] = [
+    ("default.replication.factor", "`3`, or one per broker"),
+    ("listeners", "`PLAINTEXT://127.0.0.1:9092`"),
+    ("log.dir", "`./klog-data`"),
+    ("min.insync.replicas", "`2`, or `1` below three replicas"),
+    ("queued.max.request.bytes", "an eighth of the memory"),
+    ("sasl.enabled.mechanisms", "unset"),
+];
+
 fn default_value(key: &Key) -> String {
+    if let Some((_, text)) = UNSET_MEANS.iter().find(|(name, _)| *name == key.name) {
+        return (*text).to_owned();
+    }
     let default = match key.default {
-        _ if key.name == "min.insync.replicas" => "`2`, or `1` below three replicas".to_owned(),
         None => "unset".to_owned(),
         Some("") => "empty".to_owned(),
         Some(value) if value.parse() == Ok(i64::MAX) => "no limit".to_owned(),
