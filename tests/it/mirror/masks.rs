@@ -114,6 +114,26 @@ fn a_tombstone_does_not_pass_a_key_that_other_records_show_to_be_the_hashed_fiel
 }
 
 #[test]
+fn a_tombstone_does_not_pass_a_key_that_other_records_show_to_be_a_deleted_address() {
+    let node = Node::start();
+    ok_words(&node, "topic create users mails -p 1", "");
+    ok_words(&node, "produce users -K = -Z", "a@x.org=\nb@x.org={\"mail\":\"b@x.org\"}\n");
+    ok_words(&node, "produce mails -K = -Z", "1@relay=\n2@relay={\"mail\":\"b@x.org\"}\n");
+    for command in
+        ["consume users -c 1 -J --map", "consume users -c 1 --jq", "topic copy users c --map"]
+    {
+        let refused = run_words(&node, &format!("{command} del(.value.mail)"), "");
+        assert_eq!(refused.assert_failure(1, &["in the key"]).stdout, "", "{command}");
+    }
+    assert_eq!(ok_words(&node, "consume mails -c 1 -f %k --map del(.value.mail)", ""), "1@relay");
+
+    let hashed = |map: &str| ok_words(&node, &format!("consume users -e -J --map {map}"), "");
+    let together = hashed(r#"(.key,.value.mail)|=hmac("k")"#);
+    assert_eq!(together, hashed(r#".key|=hmac("k")|.value.mail|=hmac("k")"#));
+    assert_eq!((together.lines().count(), together.contains('@')), (2, false));
+}
+
+#[test]
 fn a_group_with_progress_trusts_only_the_masks_that_it_has_found() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1", "");

@@ -51,7 +51,7 @@ impl<'a, 'r> Exposure<'a, 'r> {
             }
             in_key.retain(|it| !is_small_number(it) || self.may_be_key(it));
         }
-        in_key.extend(self.unhashed_key_of_tombstone());
+        in_key.extend(self.secret_key_of_tombstone());
         for member in ["key", "key_b64"] {
             let key = result.member(member).unwrap_or_default();
             if self.find_copy(member, &key, &in_key, is_record).is_some() {
@@ -83,11 +83,14 @@ impl<'a, 'r> Exposure<'a, 'r> {
         leak.map_or(Ok(()), |message| Err(Exception::Unmasked(message.into())))
     }
 
-    /// Returns the key of a tombstone, if other records show that it holds a hashed field.
-    fn unhashed_key_of_tombstone(&self) -> Option<Text<'a>> {
+    /// Returns the key of a tombstone, if other records show that it holds a hashed field or a
+    /// deleted email address.
+    fn secret_key_of_tombstone(&self) -> Option<Text<'a>> {
         let record = self.input.record();
-        let is_secret = record.value.is_none()
-            && self.findings.iter().any(|(name, _)| name.is_hashed_key(record.topic));
+        let key = record.key.filter(|_| record.value.is_none())?;
+        let is_secret = self.findings.iter().any(|(name, _)| {
+            name.is_key(record.topic) && (name.mention.is_hashed || key.contains(&b'@'))
+        });
         if !is_secret {
             return None;
         }

@@ -202,9 +202,7 @@ impl JqFilter {
         };
         let names = Name::all(&usage);
         let mut check = NameCheck::of(&usage, &names);
-        if code.contains("hmac") {
-            check.compare_with_key(&names);
-        }
+        check.compare_with_key(&names);
         let compiled = Compiled {
             code: code.to_owned(),
             prefilter: Prefilter::of(&program.main),

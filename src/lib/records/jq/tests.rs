@@ -304,6 +304,7 @@ fn a_tombstone_stays_one_and_gets_the_other_edits() {
         "def double(f): f |= . * 2; double(.value.n)",
         ".value |= .user | .value.n *= 2",
         "(.value.items[], .timestamp) += 0",
+        "(.key, .value.name) |= ascii_upcase",
     ] {
         let expected = EditedRecord { key: Edit::Text("K".into()), ..unchanged() };
         assert_eq!(
@@ -316,6 +317,7 @@ fn a_tombstone_stays_one_and_gets_the_other_edits() {
         ".key = .value.id",
         ".key = (.value.id | tostring)",
         r#".value.id as $id | .key += "-\($id)""#,
+        r#".value.id as $id | (.key, .value.name) |= "\(.)-\($id)""#,
         "{key: (.value | tojson), value}",
     ] {
         assert_fails(edit(code, None), "would lose its key");

@@ -342,11 +342,9 @@ impl Name {
         }
     }
 
-    /// Returns whether `hmac` gets the field, and all compared records have had it in their keys.
-    pub fn is_hashed_key(&self, topic: &str) -> bool {
-        self.mention.is_hashed
-            && self.topics_with_same_key.contains(topic)
-            && !self.differs_from_key(topic)
+    /// Returns whether all compared records have had the field in their keys.
+    pub fn is_key(&self, topic: &str) -> bool {
+        self.topics_with_same_key.contains(topic) && !self.differs_from_key(topic)
     }
 
     /// Returns whether a record of the topic has shown that the field is no copy of the key.

@@ -601,9 +601,15 @@ impl<'t> Walk<'t> {
         let input = if matches!(operator, BinaryOp::Update) { &target } else { cx.input };
         let is_key = target.places.iter().any(|place| place.is_in("key"));
         let open_count = self.open_hashes_count;
-        let new = self.new_content(operand, cx.on(input).to(Action::Read), is_key);
+        let is_shared = is_key
+            && matches!(operator, BinaryOp::Update)
+            && target.places.iter().any(|place| place.is_in("value"));
+        let new = self.new_content(operand, cx.on(input).to(Action::Read), is_key && !is_shared);
         if matches!(operator, BinaryOp::Update) {
             self.mask_if_hashed(&target, start, open_count);
+        }
+        if is_shared {
+            self.update_key(&target, operand, cx);
         }
         let is_reshaped = match operator {
             BinaryOp::UpdateMath(operator) => {
@@ -619,6 +625,20 @@ impl<'t> Walk<'t> {
         if is_reshaped {
             self.replace(target);
         }
+    }
+
+    /// Visits the `f` of `(.key, .value.id) |= f` again with only the key, as it runs for the key.
+    fn update_key(&mut self, target: &Flow, operand: &'t Term<'t>, cx: Context<'_, 't>) {
+        let places = target.places.iter().filter(|place| place.is_in("key"));
+        let key = Flow::at(places.cloned().collect());
+        let mentions_count = self.usage.mentions.len();
+        let variables_count = self.usage.variables.len();
+        let open_count = self.open_hashes_count;
+        self.new_content(operand, cx.on(&key).to(Action::Read), true);
+        // The first visit has noted these.
+        self.usage.mentions.truncate(mentions_count);
+        self.usage.variables.truncate(variables_count);
+        self.open_hashes_count = open_count;
     }
 
     pub fn replace(&mut self, target: Flow) {
