@@ -258,6 +258,21 @@ fn append_does_not_take_transaction_markers_for_compacted_records() {
 }
 
 #[test]
+fn append_tells_writers_without_a_producer_id_apart() {
+    let node = Node::start();
+    ok_words(&node, "topic create t c -p 1 -c cleanup.policy=compact", "");
+    ok_words(&node, "produce t -K =", "a=1\nb=1\n");
+    let copy = "topic copy t c --where .value==1 --append -X enable.idempotence=false";
+    ok_words(&node, copy, "");
+    ok_words(&node, "produce c -K = -X enable.idempotence=false", "b=9\n");
+    ok_words(&node, "produce t -K =", "a=2\nb=2\n");
+    ok_words(&node, copy, "");
+    let stored = ok_words(&node, "consume c -e -K = -Z", "");
+    let last = |key: &str| stored.lines().rfind(|line| line.starts_with(key));
+    assert_eq!((last("a="), last("b=")), (Some("a=NULL"), Some("b=9")));
+}
+
+#[test]
 fn mapped_append_deletes_only_the_keys_that_may_be_its_own() {
     let node = Node::start();
     ok_words(&node, "topic create t -p 1 -c cleanup.policy=compact", "");

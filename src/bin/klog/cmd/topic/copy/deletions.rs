@@ -64,6 +64,13 @@ struct StoredKey {
     fingerprint: u64,
 }
 
+impl StoredKey {
+    /// Identifies the writer of the key with this hash. Without a producer id, each key has its own.
+    fn writer(&self, hash: u64) -> (i64, Option<u64>) {
+        (self.producer_id, (self.producer_id < 0).then_some(hash))
+    }
+}
+
 impl Deletions {
     /// Returns `None` if the filters alone decide. Earlier runs must have been fenced.
     pub fn new<'a>(
@@ -318,7 +325,7 @@ impl Deletions {
                 let value = result.value.as_deref();
                 let timestamp = result.timestamp.unwrap_or(view.timestamp);
                 if key.fingerprint == fingerprint(timestamp, value) {
-                    *is_earlier_run.entry(key.producer_id).or_insert(true) &= is_selected;
+                    *is_earlier_run.entry(key.writer(hash)).or_insert(true) &= is_selected;
                 }
                 last.insert(hash, (is_selected && value.is_some(), is_reached));
                 if has_map && is_selected {
@@ -349,15 +356,16 @@ impl Deletions {
         let mut foreign = HashSet::new();
         for (hash, key) in &stored {
             let may_be_own = in_doubt.contains(hash) && !of_dropped.contains(hash);
-            if !is_earlier_run.get(&key.producer_id).copied().unwrap_or(may_be_own) {
+            if !is_earlier_run.get(&key.writer(*hash)).copied().unwrap_or(may_be_own) {
                 foreign.insert(*hash);
             }
         }
         if let Some(until) = removed_until
             && !args.safety.allow_loss
         {
-            let unexplained =
-                stored.iter().filter(|(_, key)| !is_earlier_run.contains_key(&key.producer_id));
+            let unexplained = stored
+                .iter()
+                .filter(|(hash, key)| !is_earlier_run.contains_key(&key.writer(**hash)));
             let keys = unexplained.map(|(hash, key)| {
                 let may_be_removed = key.timestamp.is_none_or(|timestamp| timestamp <= until);
                 let in_source = last.get(hash).filter(|_| may_be_removed);
@@ -366,10 +374,10 @@ impl Deletions {
             check_unknown_writers(keys, &args.to)?;
         }
         is_earlier_run.retain(|_, is_run| *is_run);
-        let own = BTreeSet::from_iter(is_earlier_run.into_keys());
+        let own = is_earlier_run.keys().map(|(id, _)| *id).filter(|id| *id >= 0).collect();
         let mut outdated_count = 0_u64;
         for (hash, key) in stored {
-            if !own.contains(&key.producer_id) {
+            if !is_earlier_run.contains_key(&key.writer(hash)) {
                 continue;
             }
             match last.get(&hash) {
