@@ -207,12 +207,18 @@ fn failed_registry_keeps_plain_json_out_of_an_empty_topic() {
         run_words(&node, &produce("old -K = --value-schema raw"), "{\"id\":1}=1\n")
             .assert_failure(1, &["whether to encode the keys", "--key-schema raw"]);
 
+        // Each run stores its blank line, which must not make the topic look plain.
+        for _ in 0..2 {
+            run_words(&node, &produce("blank"), &format!("\n{record}"))
+                .assert_failure(1, &["whether to encode the values"]);
+        }
+
         // Nothing was written, so the subject still applies.
         register_field(&node, &url, &format!("{name}-old-value"), "debit");
         ok_words(&node, &format!("produce {name}-old --registry {url}"), record);
         assert_eq!(ok_words(&node, &format!("consume {name}-old -e -f %S"), ""), "6");
 
-        ok_words(&node, &produce("text"), "a line\n");
+        ok_words(&node, &produce("text"), "[INFO] a line\n");
         ok_words(&node, &produce("raw --value-schema raw"), record);
         ok_words(&node, &produce("raw"), record);
         assert_eq!(ok_words(&node, &format!("consume {name}-raw -e"), ""), record.repeat(2));

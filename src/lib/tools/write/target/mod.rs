@@ -261,7 +261,7 @@ impl<'a> Target<'a> {
         record: &mut NewRecord<'_>,
         origin: Origin<'_>,
     ) -> Result<(), ToolError> {
-        if self.checks_plain && record.value.is_some() {
+        if self.checks_plain && recent::has_content(record.value) {
             subjects::check_plain(&self.topic, &self.rules, self.encoder.as_ref(), record)?;
             self.checks_plain = false;
         }

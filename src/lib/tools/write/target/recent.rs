@@ -15,7 +15,7 @@ use crate::types::TopicName;
 const RECENT_OFFSETS: i64 = 16;
 const RECENT_PARTITIONS: usize = 4;
 
-/// The keys or the values of a topic's last records, except for tombstones.
+/// The keys or the values of a topic's last records, except for tombstones and blank values.
 #[derive(Default)]
 pub(super) struct RecentParts {
     pub count: usize,
@@ -68,8 +68,11 @@ impl RecentParts {
         source.read(tails(&stored, RECENT_OFFSETS)).await?;
         while let Some((fetched, end)) = source.next_existing().await? {
             for_each_before::<ClientError>(&fetched, end, |record| {
-                let bytes = if part == RecordPart::Key { record.key } else { record.value };
-                let Some(bytes) = record.value.and(bytes) else { return Ok(()) };
+                let bytes = match part {
+                    RecordPart::Key => record.value.and(record.key),
+                    RecordPart::Value => record.value.filter(|_| has_content(record.value)),
+                };
+                let Some(bytes) = bytes else { return Ok(()) };
                 let headers: Vec<Header<'_>> = record.headers.collect();
                 let header = id_header(&headers, part);
                 self.count += 1;
@@ -82,4 +85,9 @@ impl RecentParts {
         }
         Ok(())
     }
+}
+
+/// Returns whether a record with this value can show how a topic is written.
+pub(super) fn has_content(value: Option<&[u8]>) -> bool {
+    value.is_some_and(|value| !value.trim_ascii_start().is_empty())
 }

@@ -262,10 +262,13 @@ pub(super) fn check_plain(
             Some(Lookup::Failed(error)) => Some(error),
             Some(_) | None => rules.registry_error.as_ref(),
         };
-        if let (0, Some(error)) = (recent.count, registry_error) {
+        // A line of a log may start with `[` too.
+        if let (0, Some(error), Some(bytes)) = (recent.count, registry_error, bytes)
+            && serde_json::from_slice::<serde::de::IgnoredAny>(bytes).is_ok()
+        {
             let name = &topic.name;
             let message = format!("cannot tell whether to encode the {part}s of '{name}': {error}");
-            let hint = format!("try again when the registry works; {}", raw(part));
+            let hint = format!("check the registry and its settings; {}", raw(part));
             return Err(ToolError::new(ToolErrorKind::Undecodable, message).hint(hint));
         }
         // Other binary data may start with 0 too, but no registry has millions of ids.
