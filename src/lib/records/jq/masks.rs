@@ -87,7 +87,10 @@ impl<'a, 'r> Exposure<'a, 'r> {
     /// deleted email address.
     fn secret_key_of_tombstone(&self) -> Option<Text<'a>> {
         let record = self.input.record();
-        let key = record.key.filter(|_| record.value.is_none())?;
+        let key = record.key?;
+        if record.value.is_some() {
+            return None;
+        }
         let is_secret = self.findings.iter().any(|(name, _)| {
             name.is_key(record.topic) && (name.mention.is_hashed || key.contains(&b'@'))
         });

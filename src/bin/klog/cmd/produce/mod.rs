@@ -248,7 +248,7 @@ fn target_rules<'a>(options: &Options, session: &Session, ctx: &Context) -> Targ
         subjects: registry
             .filter(|_| !is_dump)
             .map(|registry| Subjects { registry, scalars: options.scalars() }),
-        registry_error: registry_error.filter(|_| !is_dump),
+        registry_error: if is_dump { None } else { registry_error },
         ..TargetRules::default()
     }
 }

@@ -70,7 +70,8 @@ impl RecentParts {
             for_each_before::<ClientError>(&fetched, end, |record| {
                 let bytes = match part {
                     RecordPart::Key => record.value.and(record.key),
-                    RecordPart::Value => record.value.filter(|_| has_content(record.value)),
+                    RecordPart::Value if has_content(record.value) => record.value,
+                    RecordPart::Value => None,
                 };
                 let Some(bytes) = bytes else { return Ok(()) };
                 let headers: Vec<Header<'_>> = record.headers.collect();
