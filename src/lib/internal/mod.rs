@@ -87,6 +87,9 @@ pub mod cluster {
     pub use crate::cluster::lifecycle::traffic::{TrafficEvent, TrafficStatus};
     pub use crate::cluster::lifecycle::up::NODES_DEFAULT;
     pub use crate::cluster::monitor::catch_up::spread_leaders;
+    pub use crate::cluster::monitor::probe::{
+        NodeAddress, produce as produce_probe_record, topic_name as probe_topic_name,
+    };
     pub use crate::cluster::monitor::status::{NodeStatus, Role, stranded};
     pub use crate::cluster::monitor::watch::Change;
     pub use crate::cluster::positions::PositionCheck;

@@ -10,6 +10,7 @@ mod health;
 mod membership;
 mod open_clients;
 mod read_only;
+mod readiness;
 mod request_faults;
 mod restart;
 mod run;

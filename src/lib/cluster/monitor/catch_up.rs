@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::probe::QueryConnection;
+use super::probe::{ELECT_VERSION, QueryConnection};
 use crate::cluster::{Cluster, ClusterState, Partitions, Status};
 use crate::protocol::api::k43_elect_leaders::ElectLeadersRequest;
 
@@ -11,7 +11,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout of each step of [`spread_leaders`]. The controller's periodic check handles replicas
 /// that take longer.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
-const ELECT_VERSION: i16 = 2;
 
 impl Cluster {
     /// Like `until_fully_replicated`, but `heal` can run in another

@@ -2,6 +2,6 @@
 
 pub(crate) mod catch_up;
 pub(super) mod operator;
-pub(super) mod probe;
+pub(crate) mod probe;
 pub(crate) mod status;
 pub(crate) mod watch;

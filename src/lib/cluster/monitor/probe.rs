@@ -33,6 +33,7 @@ use crate::protocol::api::k19_create_topics::{
 };
 use crate::protocol::api::k20_delete_topics::{DeleteTopicsRequest, RequestTopic as DeletedTopic};
 use crate::protocol::api::k35_describe_log_dirs::DescribeLogDirsRequest;
+use crate::protocol::api::k43_elect_leaders::{ElectLeadersRequest, RequestTopicPartition};
 use crate::protocol::api::k51_alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, RequestUpsertion,
 };
@@ -57,6 +58,7 @@ const PRODUCE_VERSION_MAX: i16 = 12;
 const METADATA_VERSION: i16 = 12;
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
+pub(super) const ELECT_VERSION: i16 = 2;
 /// The first version of DescribeLogDirs that reports cordons.
 const LOG_DIRS_VERSION: i16 = 5;
 
@@ -71,6 +73,7 @@ pub struct ProbeFailure {
 /// A node's addresses and the credentials to connect to it.
 #[derive(Clone, Debug)]
 pub struct NodeAddress {
+    /// The node id.
     pub id: BrokerId,
     /// The client listener.
     pub client: String,
@@ -82,6 +85,7 @@ pub struct NodeAddress {
 }
 
 impl NodeAddress {
+    /// Returns the addresses of `node`, with the credentials of its cluster.
     pub fn of(state: &ClusterState, node: &NodeState) -> NodeAddress {
         NodeAddress {
             id: node.id(),
@@ -453,7 +457,11 @@ async fn create_probe_topic(
     }
 }
 
-async fn produce(node: &NodeAddress, secret: &str, partition: i32) -> Result<(), String> {
+/// Writes the test record to the partition of the probe topic whose preferred leader is `node`.
+///
+/// A node that stalls for a session timeout is fenced, and loses that partition. The attempt then
+/// fails, but asks for an election, so that a later one succeeds.
+pub async fn produce(node: &NodeAddress, secret: &str, partition: i32) -> Result<(), String> {
     let mut batch = BatchBuilder::new(BatchOptions::default());
     batch.append(0, None, Some(b"ready?"), &[]).map_err(|error| error.to_string())?;
     let data = RequestPartitionData {
@@ -474,6 +482,18 @@ async fn produce(node: &NodeAddress, secret: &str, partition: i32) -> Result<(),
 
     let response = call_internal(node, secret, PRODUCE_VERSION_MAX, &request).await?;
     let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+    let has_moved = partitions.clone().any(|result| {
+        BrokerId::new(result.current_leader.leader_id).is_some_and(|leader| leader != node.id)
+    });
+    if has_moved {
+        let moved =
+            RequestTopicPartition { topic: topic_name(secret), partitions: vec![partition] };
+        let request = ElectLeadersRequest {
+            topic_partitions: Some(vec![moved]),
+            ..ElectLeadersRequest::default()
+        };
+        call_internal(node, secret, ELECT_VERSION, &request).await?;
+    }
     with_context(
         "Produce",
         first_error(
