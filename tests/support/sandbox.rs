@@ -40,8 +40,10 @@ impl CommandOutput {
     }
 
     /// Asserts that the command succeeded.
+    #[track_caller]
     pub fn assert_success(self) -> CommandOutput {
-        assert_eq!(self.code, 0, "{self:?}");
+        let CommandOutput { code, stdout, stderr } = &self;
+        assert!(*code == 0, "exit code {code}\nstdout:\n{stdout}\nstderr:\n{stderr}");
         self
     }
 
