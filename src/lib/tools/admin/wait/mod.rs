@@ -22,9 +22,10 @@ pub use topic::TopicWait;
 /// The pause between checks is a tenth of the time waited so far, within these limits.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(250);
-/// The first check gets this long even if the timeout is shorter, so that a timeout of zero checks
-/// once.
+/// The first check gets this long even if the timeout is shorter.
 const FIRST_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+/// A timeout of zero asks for the result of one check, so a slow broker must not cut it short.
+const ONLY_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a check has not found. The wait has succeeded if it is empty.
 #[derive(Debug, Default)]
@@ -59,7 +60,8 @@ pub async fn poll(
     let mut shortfall = Shortfall::of(vec![
         "the first check did not finish: a broker or partition may be unavailable".to_owned(),
     ]);
-    let mut check_deadline = deadline.max(start + FIRST_CHECK_TIMEOUT);
+    let first_timeout = if timeout.is_zero() { ONLY_CHECK_TIMEOUT } else { FIRST_CHECK_TIMEOUT };
+    let mut check_deadline = deadline.max(start + first_timeout);
     while let Ok(checked) = timeout_at(check_deadline, check()).await {
         shortfall = match checked {
             Ok(shortfall) => shortfall,
@@ -90,4 +92,27 @@ fn is_transient(error: &ClientError) -> bool {
                 | OffsetOutOfRange { .. }
                 | Truncated { .. }
         )
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    /// Returns whether a wait succeeds if its first check does so after `check_time`.
+    async fn succeeds(timeout: Duration, check_time: Duration) -> bool {
+        let check = async || {
+            tokio::time::sleep(check_time).await;
+            Ok(Shortfall::default())
+        };
+        poll(timeout, check).await.unwrap().is_empty()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_timeout_of_zero_waits_for_a_slow_check_but_not_forever() {
+        let seconds = Duration::from_secs;
+        assert!(succeeds(Duration::ZERO, seconds(10)).await);
+        assert!(!succeeds(Duration::ZERO, seconds(3600)).await);
+        assert!(!succeeds(seconds(5), seconds(10)).await);
+    }
 }
