@@ -306,6 +306,23 @@ for host in 192.0.2.9 192.0.2 yes host.test@eth0; do "$0" cluster run -n 1 --exp
     );
 }
 
+/// A user who followed the hint would kill a node of an unrelated cluster.
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
+fn a_cluster_in_another_network_is_not_recognized_by_its_port() {
+    let script = r#"
+export check='for network in "" "ip netns exec app"; do
+    $network env -u KLOG_CLUSTER "$0" cluster status 2>&1 | grep -c "KLOG_BROKERS points to" || true
+done'
+"$0" cluster up -d -n 1 --port 9192 --name first >&2
+"$0" cluster up -d -n 1 --port 9292 --name dev >&2
+"$0" cluster run -n 1 -- sh -c "$check" "$0"
+KLOG_BROKERS=127.0.0.1:9192 sh -c "$check" "$0"
+"#;
+    let Some(output) = run_in_network(script) else { return };
+    assert_eq!(output.stdout, "1\n0\n1\n0\n", "{output:?}");
+}
+
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux")]
 fn other_machines_reach_an_exposed_cluster_only_with_sasl_or_a_chosen_address() {

@@ -89,7 +89,8 @@ impl Drop for TemporaryCluster {
     }
 }
 
-/// Returns this user's temporary clusters, such as those of `klog cluster run`.
+/// Returns this user's temporary clusters in this network namespace, such as those of `klog cluster
+/// run`.
 ///
 /// They may be in any directory, so they are found through the environment of their nodes, or of
 /// their command if no node is running.
@@ -101,9 +102,8 @@ pub fn temporary_clusters() -> Vec<Home> {
         .iter()
         .filter(|directory| directory.is_absolute())
         .map(|directory| Home::at(directory));
-    homes
-        .filter(|home| home.read().ok().flatten().is_some_and(|state| state.owner.is_some()))
-        .collect()
+    let owner_of = |home: &Home| home.read().ok()??.owner;
+    homes.filter(|home| owner_of(home).is_some_and(|owner| owner.shares_network())).collect()
 }
 
 /// In a node of a temporary cluster, starts a thread that deletes the cluster and exits the process

@@ -208,7 +208,8 @@ impl Home {
         // Another program may have the port of a stopped node. Within `cluster run`, a client may
         // be waiting for the node's return.
         let serves = |state: &ClusterState, node: &NodeState| {
-            ports.contains(&node.port) && (state.owner.is_some() || node.alive().is_some())
+            let is_here = || node.alive().is_some_and(|process| process.shares_network());
+            ports.contains(&node.port) && (state.owner.is_some() || is_here())
         };
 
         let by_path = named_by_environment()

@@ -80,6 +80,13 @@ impl Process {
         self.state() != ProcessState::Gone
     }
 
+    /// Returns whether loopback addresses mean the same to this process as to the caller. In another
+    /// network namespace, such as a container's, the same port belongs to another listener.
+    #[doc(hidden)]
+    pub fn shares_network(&self) -> bool {
+        !sys::is_in_other_network(self.pid)
+    }
+
     /// Opens a handle (a pidfd), or returns `None` if the process has exited. Fails if handles are
     /// unavailable, as on macOS, in gVisor or under an old seccomp profile.
     pub(in crate::cluster) fn handle(&self) -> io::Result<Option<OwnedFd>> {

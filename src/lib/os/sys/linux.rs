@@ -293,6 +293,13 @@ pub fn user_of(pid: i32) -> Option<u32> {
     status_field(pid, "Uid:")?.parse().ok()
 }
 
+/// Returns whether a process is known to be in another network namespace than this one.
+pub fn is_in_other_network(pid: i32) -> bool {
+    let own = fs::read_link("/proc/self/ns/net");
+    let other = fs::read_link(format!("/proc/{pid}/ns/net"));
+    matches!((own, other), (Ok(own), Ok(other)) if own != other)
+}
+
 /// Returns the parent of a process, unless it is outside this PID namespace.
 pub fn parent_of(pid: i32) -> Option<i32> {
     status_field(pid, "PPid:")?.parse().ok().filter(|parent| *parent != 0)

@@ -193,6 +193,11 @@ pub fn user_of(pid: i32) -> Option<u32> {
     kinfo(pid).map(|info| word(&info, KINFO_USER))
 }
 
+/// macOS has no network namespaces.
+pub fn is_in_other_network(_pid: i32) -> bool {
+    false
+}
+
 /// Always fails, because PID 1 is launchd.
 pub fn wait_for_exited_child() -> io::Result<i32> {
     Err(io::ErrorKind::Unsupported.into())

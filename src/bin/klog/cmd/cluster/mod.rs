@@ -280,8 +280,13 @@ fn are_nodes_of(home: &Home, brokers: &str) -> bool {
 /// Returns whether `broker` is the node's address and no other process listens there. Clusters can
 /// reuse each other's ports.
 fn is_address_of(node: &NodeState, broker: &str) -> bool {
-    with_port(broker).replace("localhost:", "127.0.0.1:") == node.address()
-        && (node.alive().is_some() || TcpStream::connect(node.address()).is_err())
+    if with_port(broker).replace("localhost:", "127.0.0.1:") != node.address() {
+        return false;
+    }
+    match node.alive() {
+        Some(process) => process.shares_network(),
+        None => TcpStream::connect(node.address()).is_err(),
+    }
 }
 
 /// Selects the named or default local cluster, and makes hints refer to it.
