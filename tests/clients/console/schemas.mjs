@@ -77,7 +77,7 @@ export async function schemaChecks({ origin, prefix }) {
     const bare = await startConsole([], { KLOG_SCHEMA_REGISTRY_URL: undefined });
     await open(`${bare.origin}/topics/${named}/produce`);
     await shows(".notice.warn", /no schema registry/);
-    assert.match(await decline("Produce record"), /seem to have a schema ID/);
+    assert.match(await decline("Produce record"), /seem to have a schema ID[^]*sent as plain text/);
     await bare.stop();
 
     await open(`${origin}/topics/${plain}/produce`);

@@ -279,7 +279,8 @@ async fn risk_of_text(request: &PageRequest) -> Result<Option<String>> {
             "The {part}s of {topic} have a schema. Its consumers may fail on a record without one."
         )
     });
-    Ok(if is_text(RecordPart::Value) { risk.or(warning) } else { risk })
+    let doubt = warning.map(|warning| format!("{warning}\nThe value would be sent as plain text."));
+    Ok(if is_text(RecordPart::Value) { risk.or(doubt) } else { risk })
 }
 
 /// The record that the form describes.
