@@ -30,7 +30,7 @@ const OVERRIDDEN_PASSWORD_HINT: &str =
     "KLOG_SASL_PASSWORD overrode the password in the profile or -F file: unset it to use that one";
 
 /// Everything needed to open a `Session`.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct SessionConfig {
     pub client: ClientConfig,
     /// Whether a proxy or an address map applies. A loopback address then belongs to another

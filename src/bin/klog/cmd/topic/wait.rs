@@ -1,6 +1,6 @@
 //! `klog topic wait`, and the parts that `klog group wait` shares with it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use klog::client::{ClientError, Isolation};
 use klog::internal::cluster::LAUNCHER_CLIENT_ID;
@@ -11,14 +11,12 @@ use serde::Serialize;
 use crate::args;
 use crate::command::{Resource, Subcommand};
 use crate::context::Context;
-use crate::error::{self, Code, Failure};
-use crate::output::Output;
+use crate::error::{Code, Failure};
 use crate::output::report::count_of;
 use crate::session::{self, CommandProperties, Session, SessionConfig};
 
 /// The most missing items that an error lists.
 const LISTED_MAX: usize = 20;
-const RECONNECT_DELAY: Duration = Duration::from_millis(250);
 
 #[derive(clap::Args)]
 struct WaitArgs {
@@ -35,43 +33,14 @@ struct WaitArgs {
 pub struct TimeoutArgs {
     /// Fail after this long [default: 30s]
     ///
-    /// A timeout of 0s checks once. With this option, the command also waits for brokers that
-    /// cannot be reached yet.
+    /// A timeout of 0s checks once.
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     timeout: Option<Duration>,
 }
 
 impl TimeoutArgs {
-    fn get(&self) -> Duration {
+    pub fn get(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(30))
-    }
-
-    /// Connects, and returns what the failed attempts have left of the timeout. There is only one
-    /// attempt without `--timeout`, so that a wrong address fails at once.
-    pub fn connect(
-        &self,
-        config: SessionConfig,
-        out: Output,
-    ) -> anyhow::Result<(Session, Duration)> {
-        let start = Instant::now();
-        let mut left = self.get();
-        loop {
-            let error = match Session::open_parallel(config.clone()) {
-                Ok(session) => return Ok((session, left)),
-                Err(error) => error,
-            };
-            let is_first = left == self.get();
-            left =
-                self.timeout.unwrap_or_default().saturating_sub(start.elapsed() + RECONNECT_DELAY);
-            let failure = error::classify(&error);
-            if failure.code != Code::Unreachable || left.is_zero() {
-                return Err(error);
-            }
-            if is_first {
-                out.info(format!("waiting for a broker: {}", failure.message));
-            }
-            std::thread::sleep(RECONNECT_DELAY);
-        }
     }
 
     /// Fails with the list of what `subject` has lost or is missing, unless it is empty.
@@ -121,8 +90,8 @@ pub fn command() -> Subcommand {
 fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut wait =
         TopicWait::new(TopicName::new(&args.topic).map_err(ClientError::from)?, args.records);
-    let (session, timeout) = args.timeout.connect(session_config(ctx)?, ctx.out)?;
-    let shortfall = session.block_on(wait.run(&session.client, timeout, &ctx.out))?;
+    let session = Session::open_parallel(session_config(ctx)?)?;
+    let shortfall = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
     args.timeout.check(&format!("topic '{}'", args.topic), shortfall)?;
     if ctx.out.json {
         ctx.out.print_json(&WaitResult { topic: &args.topic, records: wait.count })?;
