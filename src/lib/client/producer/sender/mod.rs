@@ -250,7 +250,7 @@ impl Sender {
                 self.active.insert(tp);
             }
             if is_closed {
-                self.fail_all(&ClientError::Closed("producer"));
+                self.fail_all(&accumulator.close_reason());
                 abort_open_transaction(self.transactions.take()).await;
                 return;
             }
@@ -902,8 +902,8 @@ impl Sender {
                 self.identity = IdentityState::Needed
             }
             TaskResult::ProducerId(Err(error)) => {
+                // The next turn of `run` fails every record, including those just announced.
                 self.identity = IdentityState::Needed;
-                self.fail_all(&error);
                 let _ = self.accumulator.fatal_error.set(error);
                 self.accumulator.close();
             }

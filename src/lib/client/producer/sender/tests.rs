@@ -432,3 +432,22 @@ async fn deferred_partitions_are_sent_between_scans() {
     );
     assert_eq!([next_scan, next_scan + ms].map(|now| sender.should_scan(now)), [false, true]);
 }
+
+#[tokio::test]
+async fn record_pushed_just_before_a_fatal_error_is_reported_with_that_error() {
+    let (mut sender, _) = sender();
+    let codes = Arc::new(Mutex::new(Vec::new()));
+    let reported = Arc::clone(&codes);
+    sender.on_delivery = Box::new(move |report| {
+        reported.lock().expect("lock").push(report.outcome().err().and_then(ClientError::code));
+    });
+    // The sender has not taken the announcement of the record's queue yet.
+    sender.partitions.clear();
+    sender.active.clear();
+
+    let code = ErrorCode::ClusterAuthorizationFailed;
+    let refusal = ClientError::broker("InitProducerId", code, None);
+    sender.on_task_result(TaskResult::ProducerId(Err(refusal)));
+    sender.run().await;
+    assert_eq!(*codes.lock().expect("lock"), [Some(code)]);
+}
