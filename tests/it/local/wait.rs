@@ -261,3 +261,29 @@ fn waits_match_no_fault() {
         list["faults"].as_array().unwrap().iter().map(|it| it["hits"].as_u64()).collect();
     assert_eq!(hits, [Some(0); 4]);
 }
+
+#[test]
+fn a_timeout_that_is_set_also_covers_brokers_that_are_down() {
+    let sandbox = start();
+    sandbox.produce("t -p 0", "a\n");
+    sandbox.run("group reset idle -t t --to latest -y").assert_success();
+    let brokers = sandbox.brokers();
+    sandbox.cluster("stop 1").assert_success();
+    let words = format!("topic wait t --records 1 -b {brokers}");
+    for flag in ["", " --timeout 0s"] {
+        let failed = sandbox.run(&format!("{words}{flag}")).assert_failure(1, &[&brokers]);
+        assert!(!failed.stderr.contains("waiting for a broker"), "{failed:?}");
+    }
+
+    let waits = [words, format!("group wait idle -b {brokers}")].map(|words| {
+        let mut wait = spawn(&sandbox, &format!("{words} --timeout 60s"));
+        let mut line = String::new();
+        BufReader::new(wait.0.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
+        assert!(line.contains("waiting for a broker"), "{line}");
+        wait
+    });
+    sandbox.cluster("start 1").assert_success();
+    for mut wait in waits {
+        assert!(wait.0.wait().unwrap().success());
+    }
+}

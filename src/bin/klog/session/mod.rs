@@ -11,10 +11,10 @@ pub mod target;
 mod watch;
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use klog::client::{Client, ClientError, ConfigEntry, Isolation, Topics};
+use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Isolation, Topics};
 use klog::cluster::Home;
 use klog::internal::cluster::GENERATED_USER;
 use klog::internal::records::offset_expr::OffsetExpr;
@@ -37,6 +37,7 @@ use crate::process::signals;
 
 /// How long [`Session::prefer_current`] looks for a broker with a controller.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+const RECONNECT_DELAY: Duration = Duration::from_millis(250);
 /// The number of runtime threads of [`Session::open_parallel`].
 const WORKER_THREADS: usize = 2;
 /// A request that takes longer gets the [`STILL_WAITING`] message.
@@ -59,7 +60,7 @@ impl Session {
     pub fn open(ctx: &Context) -> anyhow::Result<Session> {
         let runtime = signals::runtime(&mut Builder::new_current_thread())?;
         let config = config(ctx)?;
-        let session = Session::connect(runtime, config)?;
+        let (session, _) = Session::connect(runtime, config, Duration::ZERO)?;
         Ok(Session { reports_slow_requests: true, ..session })
     }
 
@@ -84,28 +85,40 @@ impl Session {
     /// Connects on a multi-threaded runtime, so that the client keeps working while the caller
     /// processes records.
     pub fn open_parallel(config: SessionConfig) -> anyhow::Result<Session> {
+        Ok(Session::open_waiting(config, Duration::ZERO)?.0)
+    }
+
+    /// Like [`Session::open_parallel`], but tries again for `patience` while no broker can be
+    /// reached. Also returns the time that the failed attempts took.
+    pub fn open_waiting(
+        config: SessionConfig,
+        patience: Duration,
+    ) -> anyhow::Result<(Session, Duration)> {
         crate::process::threads::check(WORKER_THREADS)?;
         let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKER_THREADS))?;
-        let session = Session::connect(runtime, config)?;
+        let (session, waited) = Session::connect(runtime, config, patience)?;
         session
             .block_on(session.client.reach())
             .map_err(|error| connect_error(error, &session.brokers, session.out))?;
         STATUS.connected_clusters.add(1);
-        Ok(session)
+        Ok((session, waited))
     }
 
     fn connect(
         runtime: Runtime,
         SessionConfig { client, is_tunneled, brokers, out, .. }: SessionConfig,
-    ) -> anyhow::Result<Session> {
+        patience: Duration,
+    ) -> anyhow::Result<(Session, Duration)> {
         client.security.check_files()?;
         out.hints.spelling.set_connection(&client);
-        let client = runtime
-            .block_on(Client::connect(client))
+        let (client, waited) = runtime
+            .block_on(connect_within(&client, patience, out))
             .map_err(|error| connect_error(error, &brokers, out))?;
         runtime.spawn(watch::throttle(client.clone(), out).boxed());
         runtime.spawn(watch::failures(client.clone(), out).boxed());
-        Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })
+        let session =
+            Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out };
+        Ok((session, waited))
     }
 
     /// Returns the local cluster that the advertised brokers belong to.
@@ -273,6 +286,31 @@ impl Connection for Session {
 
     fn generated_user(&self) -> Option<&str> {
         self.local_cluster().map(|_| GENERATED_USER)
+    }
+}
+
+/// Connects, and tries again for `patience` while no broker can be reached. Also returns the time
+/// that the failed attempts took.
+async fn connect_within(
+    config: &ClientConfig,
+    patience: Duration,
+    out: Output,
+) -> Result<(Client, Duration), ClientError> {
+    let start = Instant::now();
+    let mut waited = Duration::ZERO;
+    loop {
+        let error = match Client::connect(config.clone()).await {
+            Err(error @ ClientError::NoBroker { .. }) => error,
+            connected => return Ok((connected?, waited)),
+        };
+        if start.elapsed() + RECONNECT_DELAY >= patience {
+            return Err(error);
+        }
+        if waited.is_zero() {
+            out.info(format!("waiting for a broker: {error}"));
+        }
+        tokio::time::sleep(RECONNECT_DELAY).await;
+        waited = start.elapsed();
     }
 }
 

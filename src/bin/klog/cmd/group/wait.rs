@@ -17,7 +17,6 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, Failure};
 use crate::output::report::count_of;
-use crate::session::Session;
 
 #[derive(clap::Args)]
 struct WaitArgs {
@@ -118,8 +117,8 @@ fn wait_until_caught_up<'a>(
     ctx: &Context,
 ) -> anyhow::Result<WaitResult<'a>> {
     let mut wait = GroupWait::new(args.group.clone(), topics, args.members);
-    let session = Session::open_parallel(session_config(ctx)?)?;
-    let shortfall = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
+    let (session, timeout) = args.timeout.connect(session_config(ctx)?)?;
+    let shortfall = session.block_on(wait.run(&session.client, timeout, &ctx.out))?;
     args.timeout.check(&format!("group '{}'", args.group), shortfall)?;
 
     let result = WaitResult::new(&args.group, wait.members, &wait.partitions());
@@ -155,10 +154,10 @@ fn wait_until_ready<'a>(
             .into());
     };
 
-    let session = Session::open_parallel(config)?;
+    let (session, timeout) = args.timeout.connect(config)?;
     let mut positions = PositionCheck::new(home, topics);
     let mut members = 0;
-    let shortfall = session.block_on(poll(args.timeout.get(), async || {
+    let shortfall = session.block_on(poll(timeout, async || {
         let group = GroupState::fetch(&session.client.admin(), &args.group).await?;
         members = group.info.members.len();
         check_ready(&session.client, &group, args.members, &mut positions).await.map(Shortfall::of)

@@ -33,14 +33,22 @@ struct WaitArgs {
 pub struct TimeoutArgs {
     /// Fail after this long [default: 30s]
     ///
-    /// A timeout of 0s checks once.
+    /// A timeout of 0s checks once. With this option, the command also waits for brokers that
+    /// cannot be reached yet.
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     timeout: Option<Duration>,
 }
 
 impl TimeoutArgs {
-    pub fn get(&self) -> Duration {
+    fn get(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(30))
+    }
+
+    /// Connects, and returns what the failed attempts have left of the timeout. There is only one
+    /// attempt without `--timeout`, so that a wrong address fails at once.
+    pub fn connect(&self, config: SessionConfig) -> anyhow::Result<(Session, Duration)> {
+        let (session, waited) = Session::open_waiting(config, self.timeout.unwrap_or_default())?;
+        Ok((session, self.get().saturating_sub(waited)))
     }
 
     /// Fails with the list of what `subject` has lost or is missing, unless it is empty.
@@ -90,8 +98,8 @@ pub fn command() -> Subcommand {
 fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut wait =
         TopicWait::new(TopicName::new(&args.topic).map_err(ClientError::from)?, args.records);
-    let session = Session::open_parallel(session_config(ctx)?)?;
-    let shortfall = session.block_on(wait.run(&session.client, args.timeout.get(), &ctx.out))?;
+    let (session, timeout) = args.timeout.connect(session_config(ctx)?)?;
+    let shortfall = session.block_on(wait.run(&session.client, timeout, &ctx.out))?;
     args.timeout.check(&format!("topic '{}'", args.topic), shortfall)?;
     if ctx.out.json {
         ctx.out.print_json(&WaitResult { topic: &args.topic, records: wait.count })?;
