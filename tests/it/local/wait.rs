@@ -274,16 +274,44 @@ fn a_timeout_that_is_set_also_covers_brokers_that_are_down() {
         let failed = sandbox.run(&format!("{words}{flag}")).assert_failure(1, &[&brokers]);
         assert!(!failed.stderr.contains("waiting for a broker"), "{failed:?}");
     }
+    sandbox.run(&format!("{words} --timeout 1s")).assert_failure(1, &["timed out", &brokers]);
 
-    let waits = [words, format!("group wait idle -b {brokers}")].map(|words| {
-        let mut wait = spawn(&sandbox, &format!("{words} --timeout 60s"));
+    let waits = [
+        words,
+        format!("group wait idle -b {brokers}"),
+        format!("group wait g --ready -b {brokers}"),
+        "topic wait t --records 1".to_owned(),
+    ];
+    let waits = waits.map(|words| {
+        let words = format!("{words} --timeout 60s");
+        let mut command = sandbox.command(&words.split(' ').collect::<Vec<_>>());
+        command.env("KLOG_CLUSTER", "dev").stdout(Stdio::null()).stderr(Stdio::piped());
+        let mut wait = Background(command.spawn().unwrap());
         let mut line = String::new();
         BufReader::new(wait.0.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
-        assert!(line.contains("waiting for a broker"), "{line}");
+        assert!(line.contains("waiting for a broker"), "{words}: {line}");
         wait
     });
     sandbox.cluster("start 1").assert_success();
+    sandbox.run("group wait idle --timeout 60s").assert_success(); // the coordinator has loaded
+    let _member = join(&sandbox, "g");
+    let mut conn = connect(&sandbox);
+    conn.call(11, &fetch(&[0, 1], 0));
     for mut wait in waits {
         assert!(wait.0.wait().unwrap().success());
     }
+}
+
+#[test]
+fn a_wait_does_not_retry_an_untrusted_certificate() {
+    let sandbox = Sandbox::new();
+    sandbox.cluster("up -d -n 1 --port auto --tls").assert_success();
+    sandbox.run("topic create t").assert_success();
+    let words = format!("topic wait t --records 0 --timeout 1h -b {}", sandbox.brokers());
+    sandbox.run(&words).assert_success();
+
+    let failed = Sandbox::new()
+        .run(&format!("{words} -X security.protocol=SSL"))
+        .assert_failure(1, &["unknown issuer"]);
+    assert!(!failed.stderr.contains("waiting for a broker"), "{failed:?}");
 }

@@ -7,14 +7,15 @@ mod missing_topic;
 pub mod profiles;
 pub mod registry;
 pub mod registry_keys;
+pub mod startup;
 pub mod target;
 mod watch;
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use klog::client::{Client, ClientConfig, ClientError, ConfigEntry, Isolation, Topics};
+use klog::client::{Client, ClientError, ConfigEntry, Isolation, Topics};
 use klog::cluster::Home;
 use klog::internal::cluster::GENERATED_USER;
 use klog::internal::records::offset_expr::OffsetExpr;
@@ -37,7 +38,6 @@ use crate::process::signals;
 
 /// How long [`Session::prefer_current`] looks for a broker with a controller.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-const RECONNECT_DELAY: Duration = Duration::from_millis(250);
 /// The number of runtime threads of [`Session::open_parallel`].
 const WORKER_THREADS: usize = 2;
 /// A request that takes longer gets the [`STILL_WAITING`] message.
@@ -60,7 +60,7 @@ impl Session {
     pub fn open(ctx: &Context) -> anyhow::Result<Session> {
         let runtime = signals::runtime(&mut Builder::new_current_thread())?;
         let config = config(ctx)?;
-        let (session, _) = Session::connect(runtime, config, Duration::ZERO)?;
+        let session = Session::connect(runtime, config)?;
         Ok(Session { reports_slow_requests: true, ..session })
     }
 
@@ -85,40 +85,28 @@ impl Session {
     /// Connects on a multi-threaded runtime, so that the client keeps working while the caller
     /// processes records.
     pub fn open_parallel(config: SessionConfig) -> anyhow::Result<Session> {
-        Ok(Session::open_waiting(config, Duration::ZERO)?.0)
-    }
-
-    /// Like [`Session::open_parallel`], but tries again for `patience` while no broker can be
-    /// reached. Also returns the time that the failed attempts took.
-    pub fn open_waiting(
-        config: SessionConfig,
-        patience: Duration,
-    ) -> anyhow::Result<(Session, Duration)> {
         crate::process::threads::check(WORKER_THREADS)?;
         let runtime = signals::runtime(Builder::new_multi_thread().worker_threads(WORKER_THREADS))?;
-        let (session, waited) = Session::connect(runtime, config, patience)?;
+        let session = Session::connect(runtime, config)?;
         session
             .block_on(session.client.reach())
             .map_err(|error| connect_error(error, &session.brokers, session.out))?;
         STATUS.connected_clusters.add(1);
-        Ok((session, waited))
+        Ok(session)
     }
 
     fn connect(
         runtime: Runtime,
         SessionConfig { client, is_tunneled, brokers, out, .. }: SessionConfig,
-        patience: Duration,
-    ) -> anyhow::Result<(Session, Duration)> {
+    ) -> anyhow::Result<Session> {
         client.security.check_files()?;
         out.hints.spelling.set_connection(&client);
-        let (client, waited) = runtime
-            .block_on(connect_within(&client, patience, out))
+        let client = runtime
+            .block_on(Client::connect(client))
             .map_err(|error| connect_error(error, &brokers, out))?;
         runtime.spawn(watch::throttle(client.clone(), out).boxed());
         runtime.spawn(watch::failures(client.clone(), out).boxed());
-        let session =
-            Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out };
-        Ok((session, waited))
+        Ok(Session { runtime, brokers, is_tunneled, reports_slow_requests: false, client, out })
     }
 
     /// Returns the local cluster that the advertised brokers belong to.
@@ -286,31 +274,6 @@ impl Connection for Session {
 
     fn generated_user(&self) -> Option<&str> {
         self.local_cluster().map(|_| GENERATED_USER)
-    }
-}
-
-/// Connects, and tries again for `patience` while no broker can be reached. Also returns the time
-/// that the failed attempts took.
-async fn connect_within(
-    config: &ClientConfig,
-    patience: Duration,
-    out: Output,
-) -> Result<(Client, Duration), ClientError> {
-    let start = Instant::now();
-    let mut waited = Duration::ZERO;
-    loop {
-        let error = match Client::connect(config.clone()).await {
-            Err(error @ ClientError::NoBroker { .. }) => error,
-            connected => return Ok((connected?, waited)),
-        };
-        if start.elapsed() + RECONNECT_DELAY >= patience {
-            return Err(error);
-        }
-        if waited.is_zero() {
-            out.info(format!("waiting for a broker: {error}"));
-        }
-        tokio::time::sleep(RECONNECT_DELAY).await;
-        waited = start.elapsed();
     }
 }
 

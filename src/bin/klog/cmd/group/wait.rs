@@ -17,6 +17,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, Failure};
 use crate::output::report::count_of;
+use crate::session::Session;
 
 #[derive(clap::Args)]
 struct WaitArgs {
@@ -117,7 +118,8 @@ fn wait_until_caught_up<'a>(
     ctx: &Context,
 ) -> anyhow::Result<WaitResult<'a>> {
     let mut wait = GroupWait::new(args.group.clone(), topics, args.members);
-    let (session, timeout) = args.timeout.connect(session_config(ctx)?)?;
+    let timeout = args.timeout.wait_for_brokers(ctx)?;
+    let session = Session::open_parallel(session_config(ctx)?)?;
     let shortfall = session.block_on(wait.run(&session.client, timeout, &ctx.out))?;
     args.timeout.check(&format!("group '{}'", args.group), shortfall)?;
 
@@ -141,6 +143,7 @@ fn wait_until_ready<'a>(
     if args.members == Some(0) {
         return Err(Failure::usage("--ready needs at least one member, but --members is 0").into());
     }
+    let timeout = args.timeout.wait_for_brokers(ctx)?;
     let config = session_config(ctx)?;
     let Some(home) = config.local_cluster() else {
         let message = format!(
@@ -154,7 +157,7 @@ fn wait_until_ready<'a>(
             .into());
     };
 
-    let (session, timeout) = args.timeout.connect(config)?;
+    let session = Session::open_parallel(config)?;
     let mut positions = PositionCheck::new(home, topics);
     let mut members = 0;
     let shortfall = session.block_on(poll(timeout, async || {

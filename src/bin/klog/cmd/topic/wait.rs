@@ -13,7 +13,7 @@ use crate::command::{Resource, Subcommand};
 use crate::context::Context;
 use crate::error::{Code, Failure};
 use crate::output::report::count_of;
-use crate::session::{self, CommandProperties, Session, SessionConfig};
+use crate::session::{self, CommandProperties, Session, SessionConfig, startup};
 
 /// The most missing items that an error lists.
 const LISTED_MAX: usize = 20;
@@ -44,11 +44,14 @@ impl TimeoutArgs {
         self.timeout.unwrap_or(Duration::from_secs(30))
     }
 
-    /// Connects, and returns what the failed attempts have left of the timeout. There is only one
-    /// attempt without `--timeout`, so that a wrong address fails at once.
-    pub fn connect(&self, config: SessionConfig) -> anyhow::Result<(Session, Duration)> {
-        let (session, waited) = Session::open_waiting(config, self.timeout.unwrap_or_default())?;
-        Ok((session, self.get().saturating_sub(waited)))
+    /// Waits for the brokers to start, and returns what is left of the timeout. It does not wait
+    /// without `--timeout`, so that a wrong address fails at once.
+    pub fn wait_for_brokers(&self, ctx: &Context) -> anyhow::Result<Duration> {
+        let waited = match self.timeout {
+            None | Some(Duration::ZERO) => Duration::ZERO,
+            Some(timeout) => startup::wait_for_brokers(ctx, session_config, timeout)?,
+        };
+        Ok(self.get().saturating_sub(waited))
     }
 
     /// Fails with the list of what `subject` has lost or is missing, unless it is empty.
@@ -98,7 +101,8 @@ pub fn command() -> Subcommand {
 fn run(args: WaitArgs, ctx: &Context) -> anyhow::Result<()> {
     let mut wait =
         TopicWait::new(TopicName::new(&args.topic).map_err(ClientError::from)?, args.records);
-    let (session, timeout) = args.timeout.connect(session_config(ctx)?)?;
+    let timeout = args.timeout.wait_for_brokers(ctx)?;
+    let session = Session::open_parallel(session_config(ctx)?)?;
     let shortfall = session.block_on(wait.run(&session.client, timeout, &ctx.out))?;
     args.timeout.check(&format!("topic '{}'", args.topic), shortfall)?;
     if ctx.out.json {
