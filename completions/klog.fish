@@ -34,7 +34,7 @@ complete -c klog -n "__fish_klog_needs_command" -l password-command -d 'Get the 
 complete -c klog -n "__fish_klog_needs_command" -l help-json -d 'Print the flags of one command, or of all, as JSON'
 complete -c klog -n "__fish_klog_needs_command" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_needs_command" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_needs_command" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_needs_command" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_needs_command" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_needs_command" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_needs_command" -s V -l version -d 'Print version'
@@ -148,7 +148,7 @@ complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-loss -d 'Wri
 complete -c klog -n "__fish_klog_using_subcommand produce" -l allow-ambiguous -d 'Accept CSV or TSV that may be misread'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand produce" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand produce" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand produce" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand produce" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s t -l topic -d 'Same as the TOPIC argument (repeatable)' -r
@@ -219,7 +219,7 @@ complete -c klog -n "__fish_klog_using_subcommand consume" -l control -d 'Also p
 complete -c klog -n "__fish_klog_using_subcommand consume" -l raw -d 'Do not decode internal topics and markers'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand consume" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand consume" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand consume" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -231,7 +231,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_s
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and not __fish_seen_subcommand_from up run status list ls logs trace issuer down rm stop start restart add decommission snapshot reset kill pause resume isolate partition delay corrupt fault heal health info balance elect quorum unregister" -f -a "up" -d 'Start a local cluster, or restart its stopped nodes'
@@ -290,7 +290,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l dry-run -d 'Only show what a Compose file would start'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from up" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s n -l nodes -d 'Number of nodes [default: 3, or 1 with --hold]' -r
@@ -315,7 +315,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l hold -d 'Run no command: print JSON and wait for stdin to end'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l name -d 'Local cluster name' -r
@@ -330,7 +330,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l watch -d 'Refresh every second'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -342,7 +342,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l name -d 'Local cluster name' -r
@@ -357,7 +357,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s f -l follow -d 'Keep printing new lines'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from logs" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l api -d 'Match this API, e.g. Produce' -r
@@ -378,7 +378,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s a -l all -d 'Also show heartbeats and empty fetches'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from trace" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l name -d 'Local cluster name' -r
@@ -393,7 +393,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from issuer" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l name -d 'Local cluster name' -r
@@ -407,7 +407,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from down" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l name -d 'Local cluster name' -r
@@ -422,7 +422,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l dry-run -d 'Show what would be deleted'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from rm" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l name -d 'Local cluster name' -r
@@ -435,7 +435,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from stop" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l name -d 'Local cluster name' -r
@@ -448,7 +448,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from start" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l name -d 'Local cluster name' -r
@@ -462,7 +462,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l rolling -d 'Restart one node at a time'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from restart" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l name -d 'Local cluster name' -r
@@ -476,7 +476,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l name -d 'Local cluster name' -r
@@ -491,7 +491,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l dry-run -d 'Show the reassignments without making them'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from decommission" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -503,7 +503,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from snapshot" -f -a "save" -d 'Save records, offsets, schemas, users and configs'
@@ -524,7 +524,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l name -d 'Local cluster name' -r
@@ -537,7 +537,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from kill" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l name -d 'Local cluster name' -r
@@ -551,7 +551,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l hang -d 'Leave client connections open'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from pause" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l name -d 'Local cluster name' -r
@@ -564,7 +564,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from resume" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l name -d 'Local cluster name' -r
@@ -578,7 +578,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l clients -d 'Also block client traffic'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from isolate" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l name -d 'Local cluster name' -r
@@ -591,7 +591,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from partition" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l name -d 'Local cluster name' -r
@@ -604,7 +604,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from delay" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s p -l partition -d 'Partition to corrupt' -r
@@ -620,7 +620,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s y -l yes -d 'Do not ask before corrupting the only replica'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from corrupt" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -632,7 +632,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from fault" -f -a "add" -d 'Inject a fault into matching client requests'
@@ -649,7 +649,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from heal" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -662,7 +662,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l allow-unknown -d 'Exit with 0 if nothing is known to be unhealthy'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from health" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -675,7 +675,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l apis -d 'Also list the API versions that each broker supports'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from info" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l drain -d 'Cordon and empty these brokers, e.g. 3 or 3,4' -r
@@ -692,7 +692,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from balance" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -707,7 +707,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l dry-run -d 'Show the candidates without electing them'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from elect" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -719,7 +719,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -f -a "add" -d 'Promote a node of a klog cluster to a voter'
@@ -734,7 +734,7 @@ complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s y -l yes -d 'Do not ask for confirmation'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s p -l partition -d 'Only this partition' -r
@@ -763,7 +763,7 @@ complete -c klog -n "__fish_klog_using_subcommand browse" -l address-map -d 'Rea
 complete -c klog -n "__fish_klog_using_subcommand browse" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand browse" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand browse" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand browse" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand browse" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand browse" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand top" -s t -l topic -d 'Show only this topic (repeatable)' -r
@@ -780,7 +780,7 @@ complete -c klog -n "__fish_klog_using_subcommand top" -s i -l internal -d 'Incl
 complete -c klog -n "__fish_klog_using_subcommand top" -l once -d 'Print one snapshot and exit, even on a terminal'
 complete -c klog -n "__fish_klog_using_subcommand top" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand top" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand top" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand top" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand top" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand console" -l listen -d 'Listen address [default: 127.0.0.1:8080]' -r
@@ -800,7 +800,7 @@ complete -c klog -n "__fish_klog_using_subcommand console" -l read-only -d 'Reje
 complete -c klog -n "__fish_klog_using_subcommand console" -l login -d 'Let each person sign in as their Kafka user'
 complete -c klog -n "__fish_klog_using_subcommand console" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand console" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand console" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand console" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand console" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand console" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -812,7 +812,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency failover" -f -a "produce" -d 'Measure producer throughput and acknowledgement latency'
@@ -838,7 +838,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from produce" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
@@ -856,7 +856,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from consume" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s t -l topic -d 'Topic to use and keep [default: a temporary topic]' -r
@@ -877,7 +877,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from latency" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l rounds -d 'Number of leaders to kill [default: 5]' -r
@@ -893,7 +893,7 @@ complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand bench; and __fish_seen_subcommand_from failover" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -905,7 +905,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and not __fish_seen_subcommand_from create list ls describe delete config grow replicas trim offsets apply count copy diff redrive wait compact expire" -f -a "create" -d 'Create topics'
@@ -940,7 +940,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l sort -d 'Sort by a column, the largest or newest first' -r -f -a "name\t''
@@ -961,7 +961,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l names -d 'Print only the names (faster)'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l health -d 'Show only unhealthy partitions, e.g. under-replicated' -r -f -a "under-replicated\t''
@@ -979,7 +979,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l replicas -d 'Show each replica\'s log end, and the high watermark'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -995,7 +995,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1007,7 +1007,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from config" -f -a "get" -d 'Show config values and their sources'
@@ -1027,7 +1027,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from grow" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s p -l partitions -d 'Only these partitions, e.g. 0,1,5-7' -r
@@ -1049,7 +1049,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from replicas" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s o -l offset -d 'First offset to keep: N, +N, -N, end or @TIME' -r
@@ -1065,7 +1065,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from trim" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s p -l partitions -d 'Only these partitions, e.g. 0,1,5-7' -r
@@ -1082,7 +1082,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from offsets" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s f -l file -d 'YAML file (- for stdin)' -r
@@ -1099,7 +1099,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from apply" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l by -d 'Group by a jq expression (repeatable)' -r
@@ -1148,7 +1148,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l exact-cells -d 'With --output csv, write cells unchanged'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from count" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l to -d 'Copy to this profile, local cluster or brokers' -r
@@ -1195,7 +1195,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l allow-loss -d 'Copy even if the target would lose records'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from copy" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l to -d 'Read B from this profile, local cluster or brokers' -r
@@ -1218,7 +1218,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l raw -d 'Compare stored bytes, without decoding schemas'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from diff" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l to -d 'Target topic [default: each record\'s original]' -r
@@ -1255,7 +1255,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from redrive" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s n -l records -d 'Wait for at least N records' -r
@@ -1269,7 +1269,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from wait" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1281,7 +1281,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from compact" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1293,7 +1293,7 @@ complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand topic; and __fish_seen_subcommand_from expire" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1305,7 +1305,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and not __fish_seen_subcommand_from list ls describe reset export delete forget kick config wait" -f -a "list" -d 'List groups with state, members and lag'
@@ -1328,7 +1328,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l names -d 'Print only the names (faster)'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1342,7 +1342,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l watch -d 'Refresh every two seconds'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l to -d 'New offset, e.g. earliest, latest, N, -N or @TIME' -r
@@ -1358,7 +1358,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1370,7 +1370,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from export" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1385,7 +1385,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1399,7 +1399,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from forget" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1414,7 +1414,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from kick" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1426,7 +1426,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from config" -f -a "get" -d 'Show config values and their sources'
@@ -1445,7 +1445,7 @@ complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l ready -d 'Wait until no later record can be missed'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand group; and __fish_seen_subcommand_from wait" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1457,7 +1457,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand txn; and not __fish_seen_subcommand_from list ls describe producers hanging abort" -f -a "list" -d 'List transactional IDs and their transaction state'
@@ -1485,7 +1485,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1498,7 +1498,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s p -l partitions -d 'Only these partitions, e.g. 0,1,5-7' -r
@@ -1512,7 +1512,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from producers" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s p -l partitions -d 'Only these partitions, e.g. 0,1,5-7' -r
@@ -1527,7 +1527,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s r -l regex -d 'Treat names as regular expressions'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from hanging" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s t -l topic -d 'Topic of the hanging transaction' -r
@@ -1544,7 +1544,7 @@ complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand txn; and __fish_seen_subcommand_from abort" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1556,7 +1556,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_su
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and not __fish_seen_subcommand_from list ls get register check delete compatibility serve" -f -a "list" -d 'List subjects, or the versions of some'
@@ -1577,7 +1577,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l deleted -d 'Include soft-deleted versions'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l registry -d 'Schema registry' -r
@@ -1591,7 +1591,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l deleted -d 'Include soft-deleted versions'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l type -d 'Schema type [default: from the file]' -r -f -a "avro\t''
@@ -1610,7 +1610,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l normalize -d 'Store the schema in normalized form'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from register" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l type -d 'Schema type [default: from the file]' -r -f -a "avro\t''
@@ -1628,7 +1628,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l registry -d 'Schema registry' -r
@@ -1644,7 +1644,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l registry -d 'Schema registry' -r
@@ -1659,7 +1659,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l reset -d 'Delete the config, so that the default applies'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from compatibility" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l listen -d 'HTTP listener [default: 127.0.0.1:8081]' -r
@@ -1681,7 +1681,7 @@ complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l read-only -d 'Reject all changes'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand schema; and __fish_seen_subcommand_from serve" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1693,7 +1693,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_su
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand config; and not __fish_seen_subcommand_from get describe set unset" -f -a "get" -d 'Show each broker\'s config values and their sources'
@@ -1710,7 +1710,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l broker -d 'Only this broker' -r
@@ -1723,7 +1723,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l broker -d 'Only this broker' -r
@@ -1738,7 +1738,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l broker -d 'Only this broker' -r
@@ -1753,7 +1753,7 @@ complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcom
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand config; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1765,7 +1765,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subc
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand user; and not __fish_seen_subcommand_from list ls create password delete" -f -a "list" -d 'List users with their SCRAM mechanisms and iteration counts'
@@ -1781,7 +1781,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l mechanism -d 'SCRAM-SHA-256 or SCRAM-SHA-512 [default: both]' -r -f -a "SCRAM-SHA-256\t''
@@ -1797,7 +1797,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l password-stdin -d 'Read the password from the first line of stdin'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l mechanism -d 'SCRAM-SHA-256 or SCRAM-SHA-512 [default: both]' -r -f -a "SCRAM-SHA-256\t''
@@ -1813,7 +1813,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l password-stdin -d 'Read the password from the first line of stdin'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from password" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l mechanism -d 'SCRAM-SHA-256 or SCRAM-SHA-512 [default: both]' -r -f -a "SCRAM-SHA-256\t''
@@ -1830,7 +1830,7 @@ complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcomma
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand user; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1842,7 +1842,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_sub
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand quota; and not __fish_seen_subcommand_from list ls set remove" -f -a "list" -d 'List quotas'
@@ -1863,7 +1863,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l ip-defaults -d 'Default quota for IP addresses without their own'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l user -d 'Quota for this user' -r
@@ -1882,7 +1882,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l dry-run -d 'Validate the change without making it'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l user -d 'Quota for this user' -r
@@ -1901,7 +1901,7 @@ complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcomm
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l dry-run -d 'Validate the change without making it'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand quota; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -1913,7 +1913,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand acl; and not __fish_seen_subcommand_from list ls add remove" -f -a "list" -d 'List ACLs'
@@ -1933,7 +1933,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l cluster -d 'The cluster resource'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l user -d 'User name, or \'*\' for all users (repeatable)' -r
@@ -1953,7 +1953,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l user -d 'User name, or \'*\' for all users (repeatable)' -r
@@ -1976,7 +1976,7 @@ complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l dry-run -d 'Show the matching ACLs without removing them'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand acl; and __fish_seen_subcommand_from remove" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand export" -l without -d 'Leave out these kinds, separated by commas' -r -f -a "topics\t''
@@ -1995,7 +1995,7 @@ complete -c klog -n "__fish_klog_using_subcommand export" -l address-map -d 'Rea
 complete -c klog -n "__fish_klog_using_subcommand export" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand export" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand export" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand export" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand export" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand export" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand export" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand apply" -s f -l file -d 'YAML or JSON file, directory, or - (repeatable)' -r
@@ -2019,7 +2019,7 @@ complete -c klog -n "__fish_klog_using_subcommand apply" -s y -l yes -d 'Do not 
 complete -c klog -n "__fish_klog_using_subcommand apply" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand apply" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand apply" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand apply" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand apply" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand apply" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand apply" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand serve" -s c -l config -d 'Read a YAML or .properties config file' -r
@@ -2051,7 +2051,7 @@ complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-no-authoriz
 complete -c klog -n "__fish_klog_using_subcommand serve" -l registry-read-only -d 'Reject all changes to the registry'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand serve" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand serve" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand serve" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand serve" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand serve" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand rest" -l listen -d 'Listen address' -r
@@ -2073,7 +2073,7 @@ complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-http -d 'Take p
 complete -c klog -n "__fish_klog_using_subcommand rest" -l allow-expired -d 'Accept records older than the retention'
 complete -c klog -n "__fish_klog_using_subcommand rest" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand rest" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand rest" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand rest" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand rest" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand rest" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s t -l topic -d 'Mirror only this topic (repeatable)' -r
@@ -2098,7 +2098,7 @@ complete -c klog -n "__fish_klog_using_subcommand mirror" -l follow -d 'Keep mir
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l dry-run -d 'Show what would be mirrored'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand mirror" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand mirror" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand mirror" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand backup" -s t -l topic -d 'Only this topic (repeatable) [default: all]' -r
@@ -2125,7 +2125,7 @@ complete -c klog -n "__fish_klog_using_subcommand backup" -s r -l regex -d 'Trea
 complete -c klog -n "__fish_klog_using_subcommand backup" -l follow -d 'Keep running, and save what is new at each interval'
 complete -c klog -n "__fish_klog_using_subcommand backup" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand backup" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand backup" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand backup" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand backup" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l until -d 'Restore this moment [default: the last run]' -r
@@ -2156,7 +2156,7 @@ complete -c klog -n "__fish_klog_using_subcommand restore" -l dry-run -d 'Verify
 complete -c klog -n "__fish_klog_using_subcommand restore" -s y -l yes -d 'Do not ask before ACLs take access away'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand restore" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand restore" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand restore" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand restore" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand restore" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2168,7 +2168,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand log; and not __fish_seen_subcommand_from dump verify repair" -f -a "dump" -d 'Print the batches or records in log segments'
@@ -2186,7 +2186,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l raw -d 'Do not decode internal records'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from dump" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2198,7 +2198,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from verify" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2212,7 +2212,7 @@ complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcomman
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l dry-run -d 'Show the changes without making them'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand log; and __fish_seen_subcommand_from repair" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2224,7 +2224,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_s
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand profile; and not __fish_seen_subcommand_from list ls set properties unset use delete" -f -a "list" -d 'List profiles'
@@ -2242,7 +2242,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from list ls" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2256,7 +2256,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l read-write -d 'Undo --read-only'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2268,7 +2268,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from properties" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2280,7 +2280,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2292,7 +2292,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from use" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2306,7 +2306,7 @@ complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subco
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only check that the profile exists'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand profile; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand completions" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2318,7 +2318,7 @@ complete -c klog -n "__fish_klog_using_subcommand completions" -l address-map -d
 complete -c klog -n "__fish_klog_using_subcommand completions" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand completions" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand completions" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand completions" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand completions" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand completions" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand completions" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand links" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2330,7 +2330,7 @@ complete -c klog -n "__fish_klog_using_subcommand links" -l address-map -d 'Reac
 complete -c klog -n "__fish_klog_using_subcommand links" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand links" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand links" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand links" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand links" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand links" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand links" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klog -n "__fish_klog_using_subcommand man" -s b -l brokers -d 'Bootstrap brokers' -r
@@ -2342,7 +2342,7 @@ complete -c klog -n "__fish_klog_using_subcommand man" -l address-map -d 'Reach 
 complete -c klog -n "__fish_klog_using_subcommand man" -l password-command -d 'Get the SASL password or token from a command' -r
 complete -c klog -n "__fish_klog_using_subcommand man" -l json -d 'Print results and errors as JSON'
 complete -c klog -n "__fish_klog_using_subcommand man" -l no-headers -d 'Omit the header line of tables'
-complete -c klog -n "__fish_klog_using_subcommand man" -s q -l quiet -d 'Print only data and errors'
+complete -c klog -n "__fish_klog_using_subcommand man" -s q -l quiet -d 'Print only data, warnings and errors'
 complete -c klog -n "__fish_klog_using_subcommand man" -s v -l verbose -d 'Print more detail'
 complete -c klog -n "__fish_klog_using_subcommand man" -s h -l help -d 'Print help (see more with \'--help\')'
 

@@ -127,7 +127,7 @@ pub struct OutputArgs {
     /// Omit the header line of tables
     #[arg(long)]
     pub no_headers: bool,
-    /// Print only data and errors
+    /// Print only data, warnings and errors
     #[arg(short, long)]
     pub quiet: bool,
     /// Print more detail
