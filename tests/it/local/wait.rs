@@ -1,6 +1,6 @@
 //! What `klog group wait` and `klog topic wait` do only on local clusters.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Stdio};
 
 use klog::internal::protocol::api::k01_fetch::{
@@ -262,6 +262,30 @@ fn waits_match_no_fault() {
     assert_eq!(hits, [Some(0); 4]);
 }
 
+/// Starts a wait on the cluster `dev`, and returns when it has found no broker.
+fn spawn_before_brokers(sandbox: &Sandbox, words: &str) -> Background {
+    let words = format!("{words} --timeout 60s");
+    let mut command = sandbox.command(&words.split(' ').collect::<Vec<_>>());
+    command.env("KLOG_CLUSTER", "dev").stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut wait = Background(command.spawn().unwrap());
+    let mut line = String::new();
+    BufReader::new(wait.0.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
+    assert!(line.contains("waiting for a broker"), "{words}: {line}");
+    wait
+}
+
+#[test]
+fn a_timeout_that_is_set_also_covers_a_secured_cluster_that_does_not_exist_yet() {
+    let sandbox = Sandbox::new();
+    let mut wait = spawn_before_brokers(&sandbox, "topic wait t --records 1");
+    sandbox.cluster("up -d -n 1 --port auto --tls --sasl SCRAM-SHA-256").assert_success();
+    sandbox.run("topic create t").assert_success();
+    sandbox.produce("t", "a\n");
+    let mut stderr = String::new();
+    wait.0.stderr.as_mut().unwrap().read_to_string(&mut stderr).unwrap();
+    assert!(wait.0.wait().unwrap().success(), "{stderr}");
+}
+
 #[test]
 fn a_timeout_that_is_set_also_covers_brokers_that_are_down() {
     let sandbox = start();
@@ -282,16 +306,7 @@ fn a_timeout_that_is_set_also_covers_brokers_that_are_down() {
         format!("group wait g --ready -b {brokers}"),
         "topic wait t --records 1".to_owned(),
     ];
-    let waits = waits.map(|words| {
-        let words = format!("{words} --timeout 60s");
-        let mut command = sandbox.command(&words.split(' ').collect::<Vec<_>>());
-        command.env("KLOG_CLUSTER", "dev").stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut wait = Background(command.spawn().unwrap());
-        let mut line = String::new();
-        BufReader::new(wait.0.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
-        assert!(line.contains("waiting for a broker"), "{words}: {line}");
-        wait
-    });
+    let waits = waits.map(|words| spawn_before_brokers(&sandbox, &words));
     sandbox.cluster("start 1").assert_success();
     sandbox.run("group wait idle --timeout 60s").assert_success(); // the coordinator has loaded
     let _member = join(&sandbox, "g");

@@ -48,7 +48,7 @@ pub fn wait_for_brokers(
     Ok(start.elapsed())
 }
 
-/// Tries to connect, and returns the failure if brokers that are down explain it.
+/// Tries to connect, and returns the failure if brokers that have not started explain it.
 async fn outage(config: anyhow::Result<SessionConfig>) -> Option<Failure> {
     let error = match config {
         Err(error) => error,
@@ -62,7 +62,7 @@ async fn outage(config: anyhow::Result<SessionConfig>) -> Option<Failure> {
         }
     };
     let failure = error::classify(&error);
-    (failure.code == Code::Unreachable).then_some(failure)
+    matches!(failure.code, Code::Unreachable | Code::UnknownCluster).then_some(failure)
 }
 
 /// A closed or reset connection proves nothing: a port forwarder does that until its broker listens.
